@@ -1,1 +1,4 @@
-"""The wire protocol of Kafka 4.3: schemas and codecs, api tables, error codes, framing. Pure."""
+"""The wire protocol of Kafka 4.3: schemas, codecs, API tables, error codes and framing.
+
+This package performs no I/O. Both the broker and the SDK use it.
+"""

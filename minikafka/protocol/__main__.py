@@ -23,7 +23,7 @@ SHOWN_DIFFERENCES = 10
 
 
 def main(arguments: list[str]) -> int:
-    """Runs one command; returns the exit status."""
+    """Run the command in `arguments` and return the exit status."""
     match arguments:
         case ["check", *files] if files:
             return check_files(files)
@@ -41,7 +41,10 @@ def main(arguments: list[str]) -> int:
 
 
 def check_files(files: list[str]) -> int:
-    """Checks every line of the files; returns 1 if any line failed."""
+    """Check every test vector in the files and print a summary.
+
+    Return 1 if any failed, or else 0.
+    """
     classes = message_classes()
     passed = failed = 0
     for file in files:
@@ -60,7 +63,7 @@ def check_files(files: list[str]) -> int:
 
 
 def read_vectors(file: str) -> Iterator[tuple[int, Vector]]:
-    """The vectors of a JSON-lines file, gzipped or not, with their line numbers."""
+    """Yield (line number, test vector) for each line of a JSON Lines file, which may be gzipped."""
     open_text = gzip.open if file.endswith(".gz") else open
     with open_text(file, "rt", encoding="utf-8") as lines:
         for number, line in enumerate(lines, 1):

@@ -1,20 +1,21 @@
-"""The enumerations that ACLs are made of, with their codes on the wire (KIP-140, KIP-290).
+"""The enumerations of ACLs, with their codes on the wire (KIP-140, KIP-290).
 
-`ANY` and `MATCH` stand in filters only. Code 0 is Kafka's UNKNOWN, which nobody may send.
+`ANY` and `MATCH` are valid only in filters. Code 0 is Kafka's UNKNOWN, which is never valid in a
+request.
 """
 
 from enum import IntEnum
 from typing import Final
 
 WILDCARD: Final = "*"
-"""As a literal resource name or as a host: every one."""
+"""The literal resource name or host that matches every resource or host."""
 WILDCARD_PRINCIPAL: Final = "User:*"
 CLUSTER_NAME: Final = "kafka-cluster"
-"""The name of the one resource of type CLUSTER."""
+"""The name of the only resource of type CLUSTER."""
 
 
 class ResourceType(IntEnum):
-    """What an ACL is about."""
+    """The type of resource that an ACL applies to."""
 
     ANY = 1
     TOPIC = 2
@@ -26,7 +27,10 @@ class ResourceType(IntEnum):
 
 
 class PatternType(IntEnum):
-    """How the name in an ACL is read. A filter with `MATCH` finds all that apply to a name."""
+    """How an ACL's resource name is matched.
+
+    A `MATCH` filter finds all ACLs that apply to a name.
+    """
 
     ANY = 1
     MATCH = 2
@@ -35,7 +39,7 @@ class PatternType(IntEnum):
 
 
 class AclOperation(IntEnum):
-    """What an ACL allows or denies."""
+    """The operation that an ACL allows or denies."""
 
     ANY = 1
     ALL = 2
@@ -55,7 +59,7 @@ class AclOperation(IntEnum):
 
 
 class PermissionType(IntEnum):
-    """Whether an ACL allows or denies."""
+    """Whether an ACL allows or denies its operation."""
 
     ANY = 1
     DENY = 2

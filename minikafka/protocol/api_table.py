@@ -1,4 +1,4 @@
-"""The tables in docs/protocol.md, made from the tables and schemas that the code works with."""
+"""Generates the tables in docs/protocol.md from the API tables and schemas in the code."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ _RECORD_HEAD = """\
 
 
 def api_table() -> str:
-    """Every api with its versions, as Markdown."""
+    """Return a Markdown table of all APIs and their versions."""
     return _API_HEAD + "".join(_api_row(key) for key in ApiKey)
 
 
 def record_table() -> str:
-    """Every schema that is no request and no response, as Markdown."""
+    """Return a Markdown table of all schemas other than requests and responses."""
     others = [
         cls
         for name, cls in message_classes().items()

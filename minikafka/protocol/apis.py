@@ -1,8 +1,10 @@
-"""The apis of Kafka 4.3: keys, versions, header versions, and what a broker or controller offers.
+"""The APIs of Kafka 4.3: their keys, versions and header versions, and which listeners offer them.
 
-Plain tables, so that nothing about a version needs a schema module; the schemas of an api are
-imported when `request_class` or `response_class` first asks for them. Keys 4 to 7 (the ZooKeeper
-controller's requests) are gone: such a request closes the connection like any unknown key.
+The data is kept in plain tables, so that looking up a version does not import a schema module.
+`request_class` and `response_class` import an API's schemas on first use.
+
+Keys 4 to 7 belonged to the ZooKeeper controller and no longer exist. Like any unknown key, they
+make the broker close the connection.
 """
 
 from __future__ import annotations
@@ -14,13 +16,13 @@ from typing import Final
 from minikafka.protocol.schema import FOREVER
 from minikafka.protocol.types import Message
 
-NEVER: Final = FOREVER  # the first flexible version of an api that has none
+NEVER: Final = FOREVER  # The "first flexible version" of an API that has none.
 VERSION_OF_TOPIC_IDS: Final = 13
-"""From this version on, Produce and Fetch both name topics by id (KIP-516)."""
+"""The first version in which both Produce and Fetch identify topics by id (KIP-516)."""
 
 
 class ApiKey(IntEnum):
-    """Every api that Kafka 4.3 has a schema for."""
+    """The keys of all APIs for which Kafka 4.3 has a schema."""
 
     PRODUCE = 0
     FETCH = 1
@@ -115,10 +117,11 @@ class ApiKey(IntEnum):
 
 Versions = tuple[int, int]
 
-# (first and last version of the schema, first flexible version, the ranges that Kafka 4.3 itself
-# advertises on a broker's and on a controller's listener). Produce is advertised from 0 because old
-# librdkafka clients look for that; versions 0 to 2 are not served. The telemetry apis are served
-# but advertised only where a plugin receives what clients push.
+# Each row has the first and last version of the schema, the first flexible version, and the version
+# ranges that Kafka 4.3 advertises on a broker listener and on a controller listener. Produce is
+# advertised from version 0 because old librdkafka clients check for it, but versions 0 to 2 are not
+# served. The telemetry APIs are served, but Kafka advertises them only if a plugin receives the
+# clients' metrics.
 _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]]] = {
     ApiKey.PRODUCE: (3, 13, 9, (0, 13), None),
     ApiKey.FETCH: (4, 18, 12, (4, 18), (4, 18)),
@@ -211,13 +214,13 @@ _APIS: Final[dict[ApiKey, tuple[int, int, int, Versions | None, Versions | None]
     ApiKey.DELETE_SHARE_GROUP_OFFSETS: (0, 0, 0, (0, 0), None),
 }
 
-# The newest version of a schema that Kafka serves only with unstable.api.versions.enable=true.
+# The schema versions that Kafka serves only with unstable.api.versions.enable=true.
 UNSTABLE_VERSIONS: Final = {ApiKey.INIT_PRODUCER_ID: 6}
 
 ADVERTISED_BROKER: Final = {key: row[3] for key, row in _APIS.items() if row[3] is not None}
 ADVERTISED_CONTROLLER: Final = {key: row[4] for key, row in _APIS.items() if row[4] is not None}
 
-# What a broker passes on to the active controller, in an Envelope (KIP-590).
+# The APIs that a broker forwards to the active controller inside an Envelope request (KIP-590).
 FORWARDED: Final = frozenset(
     {
         ApiKey.CREATE_TOPICS,
@@ -244,7 +247,7 @@ FORWARDED: Final = frozenset(
     }
 )
 
-# What only other nodes of the cluster may ask for: needs ClusterAction on the cluster.
+# The APIs that Kafka marks as cluster actions, which are meant for other nodes of the cluster.
 CLUSTER_ACTIONS: Final = frozenset(
     {
         ApiKey.WRITE_TXN_MARKERS,
@@ -268,26 +271,34 @@ CLUSTER_ACTIONS: Final = frozenset(
 
 
 def valid_versions(key: int) -> Versions:
-    """First and last version of the api's schema; ValueError for an unknown key."""
+    """Return the first and last version of an API's schema.
+
+    Raises ValueError for an unknown key.
+    """
     row = _APIS[ApiKey(key)]
     return row[0], row[1]
 
 
 def first_flexible(key: int) -> int:
-    """The first version with compact lengths and tagged fields (KIP-482), or NEVER."""
+    """Return an API's first version with compact lengths and tagged fields
+    (KIP-482), or `NEVER`.
+    """
     return _APIS[ApiKey(key)][2]
 
 
 def request_header_version(key: int, version: int) -> int:
-    """2 (with tagged fields) for a flexible request, else 1."""
+    """Return the request header version: 2 (with tagged fields) for a flexible
+    request, or else 1.
+    """
     return 2 if version >= first_flexible(key) else 1
 
 
 def response_header_version(key: int, version: int) -> int:
-    """1 (with tagged fields) for a flexible response, else 0.
+    """Return the response header version: 1 (with tagged fields) for a flexible response, or else
+    0.
 
-    ApiVersions always answers with header 0: a client may have asked in a version that the broker
-    does not know, and must still find the error code (KIP-511).
+    ApiVersions responses always use header version 0. The client may have sent a version that the
+    broker does not know, and must still be able to read the error code (KIP-511).
     """
     if key == ApiKey.API_VERSIONS:
         return 0
@@ -295,12 +306,12 @@ def response_header_version(key: int, version: int) -> int:
 
 
 def request_class(key: int) -> type[Message]:
-    """The request's message class; imports its module on first use."""
+    """Return the class of an API's request, importing its module on first use."""
     return _message_class(ApiKey(key), "Request")
 
 
 def response_class(key: int) -> type[Message]:
-    """The response's message class; imports its module on first use."""
+    """Return the class of an API's response, importing its module on first use."""
     return _message_class(ApiKey(key), "Response")
 
 

@@ -1,4 +1,4 @@
-"""All message classes by name, for tools and tests: importing every schema takes its time."""
+"""Lists all message classes, for tools and tests. This imports every schema, which is slow."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from minikafka.protocol.types import Message
 
 
 def message_classes() -> dict[str, type[Message]]:
-    """Every request, response, header, record and other message of the protocol by its name."""
+    """Return the classes of all requests, responses, headers and records, by class name."""
     found: dict[str, type[Message]] = {cls.__name__: cls for cls in (RequestHeader, ResponseHeader)}
     for package in (messages, records):
         for module in walk_packages(package.__path__, package.__name__ + "."):

@@ -1,11 +1,11 @@
-"""Encode and decode messages. Codecs are compiled per class and version when first asked for.
+"""Encodes and decodes messages. A codec is compiled for each class and version on first use.
 
     message, position = decode(FetchRequest, 13, buffer)
     data = encode(message, 13)
 
-Whoever handles many messages of a kind keeps the compiled function: `decoder(cls, version)` and
-`encoder(cls, version)`. All of it raises ProtocolError, and nothing else, for bytes that are no
-message, values that cannot be written and versions that do not exist.
+Code that handles many messages of one type should keep the compiled function from
+`decoder(cls, version)` or `encoder(cls, version)`. Malformed bytes, values that cannot be encoded
+and unknown versions always raise ProtocolError.
 """
 
 from __future__ import annotations
@@ -23,12 +23,15 @@ M_co = TypeVar("M_co", bound=Message, covariant=True)
 
 
 class Decode(Protocol[M_co]):
-    """A compiled decoder: reads one message at `position`, returns it and where it ends."""
+    """A compiled decoder, which reads one message at `position` and returns it with its end
+    position.
+    """
 
     def __call__(self, buffer: Buffer, position: int = 0, /) -> tuple[M_co, int]: ...
 
 
-# A compiled encoder: hands the message's parts to the function given, records as they are.
+# A compiled encoder, which passes each part of the message to a callback. Record batches are passed
+# on without being copied.
 Encode = Callable[[Any, Callable[[Any], None]], None]
 
 _decoders: dict[tuple[type[Message], int], Any] = {}
@@ -36,7 +39,7 @@ _encoders: dict[tuple[type[Message], int], Encode] = {}
 
 
 def decoder(cls: type[M], version: int) -> Decode[M]:
-    """The compiled decoder of a message class in a version."""
+    """Return the compiled decoder for one version of a message class."""
     found = _decoders.get((cls, version))
     if found is None:
         _check_version(cls, version)
@@ -46,7 +49,7 @@ def decoder(cls: type[M], version: int) -> Decode[M]:
 
 
 def encoder(cls: type[Message], version: int) -> Encode:
-    """The compiled encoder of a message class in a version."""
+    """Return the compiled encoder for one version of a message class."""
     found = _encoders.get((cls, version))
     if found is None:
         _check_version(cls, version)
@@ -55,21 +58,25 @@ def encoder(cls: type[Message], version: int) -> Encode:
 
 
 def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> tuple[M, int]:
-    """Reads one message; returns it and the position behind it.
+    """Decode one message, and return it with the position that follows it.
 
-    Records fields are views of the buffer, everything else is copied out of it.
+    Fields that hold record batches are views of the buffer. All other fields are copied.
     """
     return decoder(cls, version)(buffer, position)
 
 
 def encode(message: Message, version: int) -> bytes:
-    """The message's bytes. Records must be buffers here; for regions see `encode_parts`."""
+    """Encode a message as bytes. If its record batches are file regions, use `encode_parts`
+    instead.
+    """
     parts = encode_parts(message, version)
     return parts[0] if len(parts) == 1 else b"".join(parts)
 
 
 def encode_parts(message: Message, version: int) -> list[Any]:
-    """The message as a list of bytes and, in between, the records objects as they were given."""
+    """Encode a message as a list of bytes objects, with its record batches as separate, uncopied
+    items.
+    """
     parts: list[Any] = []
     encoder(type(message), version)(message, parts.append)
     return parts

@@ -1,7 +1,9 @@
-"""Records of the coordinators' topics: the key says what a record is about, the value what is true.
+"""Encodes and decodes the records in the coordinators' internal topics.
 
-Key: int16 record type, body in version 0. Value: int16 version, body; no value (a tombstone) means
-that the thing is gone. The types of each topic count for themselves, hence one `Schemas` per topic.
+A key is an int16 record type followed by the key's body in version 0, and identifies an object. A
+value is an int16 version followed by the body, and holds the object's state. A null value (a
+tombstone) deletes the object. Each topic numbers its record types independently, so there is one
+`Schemas` object per topic.
 """
 
 from __future__ import annotations
@@ -20,7 +22,10 @@ _int16 = Layout(">h")
 
 
 class Schemas:
-    """The record types of one coordinator's topic. Message classes are imported on first use."""
+    """The record types of one coordinator's topic.
+
+    Their message classes are imported on first use.
+    """
 
     __slots__ = ("_classes", "_names", "package")
 
@@ -31,25 +36,28 @@ class Schemas:
 
     @property
     def record_types(self) -> tuple[int, ...]:
-        """All record types of the topic."""
+        """The numbers of all record types in the topic."""
         return tuple(self._names)
 
     def key_class(self, record_type: int) -> type[Message]:
-        """The class of a record type's keys; UnsupportedVersion for an unknown type."""
+        """Return the key class of a record type. Raises UnsupportedVersion for an unknown type."""
         return self._class(record_type, "Key")
 
     def value_class(self, record_type: int) -> type[Message]:
-        """The class of a record type's values; UnsupportedVersion for an unknown type."""
+        """Return the value class of a record type.
+
+        Raises UnsupportedVersion for an unknown type.
+        """
         return self._class(record_type, "Value")
 
     def decode_key(self, buffer: Buffer) -> Message:
-        """A record's key; its class's `api_key` is the record type."""
+        """Decode a record's key. The `api_key` attribute of the result is the record type."""
         record_type = _read_int16(buffer)
         key, _ = decoder(self.key_class(record_type), 0)(buffer, 2)
         return key
 
     def decode_value(self, record_type: int, buffer: Buffer) -> tuple[Message, int]:
-        """A record's value, and its version."""
+        """Decode a record's value, and return it with its version."""
         version = _read_int16(buffer)
         value, _ = decoder(self.value_class(record_type), version)(buffer, 2)
         return value, version
@@ -67,12 +75,12 @@ class Schemas:
 
 
 def encode_key(key: Message) -> bytes:
-    """A coordinator record's key with its record type."""
+    """Encode a coordinator record's key, prefixed with its record type."""
     return _int16.pack(key.api_key) + encode(key, 0)
 
 
 def encode_value(value: Message, version: int) -> bytes:
-    """A coordinator record's value with its version."""
+    """Encode a coordinator record's value, prefixed with its version."""
     return _int16.pack(version) + encode(value, version)
 
 
@@ -84,7 +92,8 @@ def _read_int16(buffer: Buffer) -> int:
     return number
 
 
-# `__consumer_offsets`: offsets and classic groups, then KIP-848, KIP-932 and KIP-1071 groups
+# `__consumer_offsets` stores offsets and classic groups, and also consumer (KIP-848), share
+# (KIP-932) and streams (KIP-1071) groups.
 GROUP: Final = Schemas(
     "group",
     {

@@ -1,6 +1,6 @@
-"""Compiles the decoder of one message version: the schema is walked once, not per message.
+"""Compiles a decoder for one version of a message, so that the schema is traversed only once.
 
-For a request of a nullable name and an array of partitions, flexible, the result reads like
+For a flexible request with a nullable name and an array of partitions, the code looks like this:
 
     def decode(b, p=0):
      end = len(b)
@@ -16,12 +16,13 @@ For a request of a nullable name and an array of partitions, flexible, the resul
      if p > end: raise malformed('SampleRequest', 3, 'truncated')
      return o1, p
 
-What makes it fast (measured in the performance notes of docs/protocol.md): neighbouring fields of
-fixed size, the length prefix behind them and the first byte of a varint are read by one
-`struct.unpack_from` straight into the object's slots; number arrays by another one; strings are
-sliced without a call. What makes it safe: a slice past the end is shorter than it should be but
-never wrong twice, because the position then lies past the end, where the next read fails or, at
-the latest, the final check; counts are compared with the bytes left before anything is allocated.
+For speed, one `struct.unpack_from` call reads adjacent fixed-size fields directly into the object's
+slots, together with the following length prefix or the first byte of a varint. An array of numbers
+also takes one call, and strings are sliced inline.
+
+A slice that extends past the end of the buffer is silently truncated. That is safe, because the
+position is then past the end too, so the next read or the final check fails. Array lengths are
+compared with the number of remaining bytes before anything is allocated.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ def _malformed(name: str, version: int, cause: object) -> MalformedMessage:
 
 _NAMES: Final[dict[str, Any]] = {
     "ZERO_UUID": ZERO_UUID,
-    # what Python raises where the buffer ends, or a text is no UTF-8
+    # Python raises these when the buffer ends early or a string is not valid UTF-8.
     "failures": (IndexError, UnicodeDecodeError, struct.error),
     "keep_tags": primitives.keep_tags,
     "make_uuid": primitives.make_uuid,
@@ -64,18 +65,21 @@ _NAMES: Final[dict[str, Any]] = {
 
 
 class DecoderCompiler:
-    """Writes one decoder. `_run` holds the fixed-size values that the next unpack will read."""
+    """Generates the source code of one decoder.
+
+    `_run` collects consecutive fixed-size values, so that a single unpack call can read them.
+    """
 
     def __init__(self, message: type[Message], version: int) -> None:
         self._message = message
         self._version = version
         self._source = Source(_NAMES, "decode", f"{message.__name__} v{version}")
         self._run: list[tuple[str, str]] = []  # (struct code, assignment target)
-        self._then: list[str] = []  # lines to add once the run has been read
+        self._then: list[str] = []  # Lines to emit after the run has been read.
         self._has_records = False
 
     def write(self) -> Source:
-        """The function `decode`, to be compiled or looked at."""
+        """Generate and return the source of the function `decode`."""
         source, message, version = self._source, self._message, self._version
         source.add("def decode(b, p=0):")
         source.depth = 1
@@ -93,13 +97,15 @@ class DecoderCompiler:
             source.add_first("view = memoryview(b)")
         return source
 
-    # Fixed-size values are collected …
+    # Fixed-size values
 
     def _read(self, code: str, target: str) -> None:
         self._run.append((code, target))
 
     def _flush(self) -> None:
-        """… and read together, when something of variable size follows."""
+        """Emit one unpack call for the collected fixed-size values, before a value of variable
+        size.
+        """
         source, run = self._source, self._run
         if run:
             if run[-1][0] == "B" and len(run) == 1:
@@ -120,7 +126,7 @@ class DecoderCompiler:
     # Structs
 
     def _struct(self, struct: type, flexible: bool) -> str:
-        """Reads a struct; returns the variable that holds it."""
+        """Emit the code that reads a struct, and return the name of the variable that holds it."""
         source = self._source
         ordinary, tagged, absent = live_fields(struct, self._version)
         instance = source.fresh("o")
@@ -200,7 +206,8 @@ class DecoderCompiler:
         if not field.nullable_in(self._version):
             source.add(f"{target} = {self._struct(field.struct, flexible)}")
             return
-        # int8, -1 for null; in a tagged field an unsigned varint, 0 for null
+        # The presence marker is an int8 with -1 for null. In a tagged field it is an unsigned
+        # varint with 0 for null.
         presence = source.fresh("n")
         self._read("B" if is_tagged else "b", presence)
         self._flush()
@@ -291,7 +298,11 @@ class DecoderCompiler:
             source.add(f"{array}.append({element})")
 
     def _count(self, flexible: bool) -> str:
-        """Reads the length of an array or of bytes into a variable; null is negative."""
+        """Emit the code that reads the length of an array or byte string, which is negative for
+        null.
+
+        Return the name of the variable that holds the length.
+        """
         source = self._source
         count = source.fresh("n")
         self._read("B" if flexible else "i", count)

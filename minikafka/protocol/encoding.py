@@ -1,7 +1,7 @@
-"""Compiles the encoder of one message version.
+"""Compiles an encoder for one version of a message.
 
-The result takes a message and an `append`; for a response of a number and an array of names it
-reads like
+The encoder accepts a message and an `append` callback. For a response with a number and an array of
+names, the code looks like this:
 
     def encode(m, append):
      out = []
@@ -17,12 +17,15 @@ reads like
       raise unencodable('SampleResponse', 3, error) from error
      append(data)
 
-Neighbouring fixed-size fields and the length that follows them are packed by one call, and a zero
-count of tagged fields is a pad byte of that call. `append` gets the message in few parts: what lies
-in front of a records field, joined; the records as they were given, without a copy and perhaps a
-region of a file; what lies behind. Small records are joined with their surroundings.
-A value of the wrong type fails in `struct` or for want of an attribute, which leaves as
-UnencodableMessage.
+One call packs adjacent fixed-size fields and the length that follows them. An empty section of
+tagged fields is written as a pad byte of the same call.
+
+`append` receives the message in a few parts: the joined bytes before a records field, the record
+batches themselves, and the bytes after them. The batches are not copied and may be a file region.
+Small batches are joined with the surrounding bytes instead.
+
+A value of the wrong type causes a `struct.error` or an AttributeError, which the encoder converts
+to UnencodableMessage.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ from minikafka.protocol.schema import PRIMITIVES, Field
 from minikafka.protocol.source import Source, live_fields, struct_for
 from minikafka.protocol.types import EncodedArray, Message
 
-# Records of up to so many bytes are cheaper to copy than to hand on as a part of their own.
+# Record batches up to this size are cheaper to copy than to pass on as a separate part.
 COPIED_RECORDS: Final = 1024
 
 
@@ -53,7 +56,7 @@ def _unsupported(where: str, version: int) -> UnsupportedVersion:
 _NAMES: Final[dict[str, Any]] = {
     "EncodedArray": EncodedArray,
     "buffers": frozenset((bytes, bytearray, memoryview)),
-    # what Python raises for a value that is not of its field's type
+    # Python raises these when a value does not match the type of its field.
     "failures": (AttributeError, OverflowError, TypeError, UnicodeEncodeError, struct.error),
     "long_string_prefix": primitives.long_string_prefix,
     "put_uvarint": primitives.put_uvarint,
@@ -66,15 +69,18 @@ _NAMES: Final[dict[str, Any]] = {
 
 @cache
 def compile_element_encoder(message: type[Message], element: type, version: int) -> Any:
-    """The function `encode(struct, append)` for the elements of an array in `message`.
+    """Compile the function `encode(struct, append)` for the elements of an array in `message`.
 
-    It calls `append` once, unless the struct has records.
+    The function calls `append` exactly once, unless the struct contains record batches.
     """
     return EncoderCompiler(message, version, element).write().compile()
 
 
 class EncoderCompiler:
-    """Writes one encoder. `_run` holds the fixed-size values that the next pack will write."""
+    """Generates the source code of one encoder.
+
+    `_run` collects consecutive fixed-size values, so that a single pack call can write them.
+    """
 
     def __init__(self, message: type[Message], version: int, element: type | None = None) -> None:
         self._message = message
@@ -82,10 +88,10 @@ class EncoderCompiler:
         self._version = version
         self._source = Source(_NAMES, "encode", f"{message.__name__} v{version}")
         self._run: list[tuple[str, str]] = []  # (struct code, expression)
-        self._out = "out"  # the list written to: a tagged field has one of its own
+        self._out = "out"  # The name of the output list. A tagged field uses a separate list.
 
     def write(self) -> Source:
-        """The function `encode`, to be compiled or looked at."""
+        """Generate and return the source of the function `encode`."""
         source, message, version = self._source, self._message, self._version
         source.add("def encode(m, append):")
         source.depth = 1
@@ -99,13 +105,15 @@ class EncoderCompiler:
         source.add("append(data)")
         return source
 
-    # Fixed-size values are collected …
+    # Fixed-size values
 
     def _put(self, code: str, expression: str = "") -> None:
         self._run.append((code, expression))
 
     def _packed(self, more: str = "", expression: str = "") -> str:
-        """The expression that packs the run, with one more value behind it."""
+        """Return an expression that packs the collected values, optionally followed by one more
+        value.
+        """
         run = [*self._run, (more, expression)] if more else self._run
         codes = "".join([code for code, _ in run])
         values = [value for _, value in run if value]
@@ -117,7 +125,9 @@ class EncoderCompiler:
         return f"{name}({', '.join(values)})"
 
     def _flush(self) -> None:
-        """… and packed together, when something of variable size follows."""
+        """Emit one pack call for the collected fixed-size values, before a value of
+        variable size.
+        """
         if self._run:
             self._source.add(f"{self._out}.append({self._packed()})")
             self._run = []
@@ -144,10 +154,11 @@ class EncoderCompiler:
         flexible: bool,
         branch: bool = True,
     ) -> None:
-        """Writes the fields of a struct from some field on.
+        """Emit the code that writes the given fields of a struct.
 
-        At its first nullable array of structs a struct goes two ways: where the array is null, its
-        null is packed together with what lies before and behind (a fifth of a Fetch response).
+        The code branches at the struct's first nullable array of structs. In the branch where the
+        array is null, the null marker is packed in one call with the fields before and after it.
+        This saves a fifth of the time for a Fetch response.
         """
         source = self._source
         for index, field in enumerate(ordinary):
@@ -228,7 +239,8 @@ class EncoderCompiler:
         if not field.nullable_in(self._version):
             self._struct(field.struct, instance, flexible)
             return
-        # int8, -1 for null; in a tagged field an unsigned varint, 0 for null
+        # The presence marker is an int8 with -1 for null. In a tagged field it is an unsigned
+        # varint with 0 for null.
         code, null = ("B", 0) if is_tagged else ("b", -1)
         self._flush()
         packed_null = struct_for(code).pack(null)
@@ -243,7 +255,7 @@ class EncoderCompiler:
     ) -> None:
         code = PRIMITIVES[field.type_name]
         if code == "?":
-            self._put("b", value)  # unlike "?", "b" does not take None for False
+            self._put("b", value)  # Unlike "?", the code "b" does not accept None as False.
         elif code:
             self._put(code, value)
         elif field.type_name == "Uuid":
@@ -318,7 +330,10 @@ class EncoderCompiler:
             self._flush()
 
     def _counted(self, value: str, flexible: bool, nullable: bool) -> str:
-        """Writes the length of an array or bytes; returns the variable that holds the value."""
+        """Emit the code that writes the length of an array or byte string.
+
+        Return the name of the variable that holds the array or byte string.
+        """
         source = self._source
         content, length = source.fresh("x"), source.fresh("n")
         source.add(f"{content} = {value}")
@@ -328,7 +343,9 @@ class EncoderCompiler:
         return content
 
     def _length(self, length: str, flexible: bool) -> None:
-        """Writes a length, -1 for null, behind the run."""
+        """Emit the code that writes the collected values followed by a length, which is -1 for
+        null.
+        """
         if flexible:
             self._prefix(f"{length} + 1", f"put_uvarint({length} + 1)", f"{length} < 127")
         else:
@@ -336,7 +353,10 @@ class EncoderCompiler:
             self._flush()
 
     def _prefix(self, length: str, long: str, fits: str) -> None:
-        """Writes a compact length behind the run: one byte of the same pack, if it fits."""
+        """Emit the code that writes the collected values followed by a compact length.
+
+        A length that fits into one byte is written by the same pack call.
+        """
         out = self._out
         run = f"{out}.append({self._packed()}); " if self._run else ""
         self._source.add(f"if {fits}: {out}.append({self._packed('B', length)})")

@@ -1,6 +1,6 @@
-"""Kafka's default text for each error code.
+"""Kafka's default message for each error code.
 
-Clients log them, and some responses carry them, so they are Kafka 4.3's word for word.
+Clients log these messages and some responses contain them, so they match Kafka 4.3 word for word.
 """
 
 from __future__ import annotations

@@ -1,14 +1,15 @@
-"""What can go wrong on the wire, and Kafka's error codes.
+"""The exceptions of the protocol layer, and Kafka's error codes.
 
     ValueError
-    └── ProtocolError            bytes that are no message, or a message that has no bytes
-        ├── MalformedMessage     decoding: truncated, oversized, a wrong length or tag or text
-        ├── UnencodableMessage   encoding: a value that its type cannot hold
-        └── UnsupportedVersion   no such version, or a field set that the version lacks
+    └── ProtocolError            a message cannot be decoded or encoded
+        ├── MalformedMessage     decoding: truncated data, or an invalid length, tag or string
+        ├── UnencodableMessage   encoding: a value does not fit its type
+        └── UnsupportedVersion   the version is unknown, or lacks a field that is set
     Exception
-    └── KafkaError               the peer's or the cluster's condition: a code and a message
+    └── KafkaError               an error code and a message to report to the peer
 
-A ProtocolError closes the connection it came from; a KafkaError becomes a field of the response.
+A ProtocolError closes the connection on which it occurred. A KafkaError is returned in the
+response.
 """
 
 from __future__ import annotations
@@ -20,19 +21,21 @@ from minikafka.protocol.error_messages import DEFAULT_MESSAGES
 
 
 class ProtocolError(ValueError):
-    """Bytes that are no message of the protocol, or a message that cannot be written as bytes."""
+    """Bytes cannot be decoded as a protocol message, or a message cannot be encoded."""
 
 
 class MalformedMessage(ProtocolError):
-    """The bytes do not follow the schema."""
+    """The bytes to decode do not follow the message's schema."""
 
 
 class UnencodableMessage(ProtocolError):
-    """A field's value does not fit its type in this version."""
+    """A field's value does not fit the field's type in the requested version."""
 
 
 class UnsupportedVersion(ProtocolError):
-    """The message has no such version, or the version lacks a field that may not be dropped."""
+    """The message has no such version, or the version lacks a field that is set and cannot be
+    dropped.
+    """
 
 
 class ErrorCode(IntEnum):
@@ -176,17 +179,19 @@ class ErrorCode(IntEnum):
 
     @property
     def message(self) -> str:
-        """Kafka's default text."""
+        """Kafka's default message for this error."""
         return DEFAULT_MESSAGES[self]
 
     @property
     def retriable(self) -> bool:
-        """Whether Kafka's clients take it that the same request may succeed later."""
+        """Whether Kafka's clients retry a request that failed with this error."""
         return self in _RETRIABLE or self in _REFRESHING
 
     @property
     def refreshes_metadata(self) -> bool:
-        """Whether clients look up leaders or coordinators again before they retry."""
+        """Whether clients look up the leader or coordinator again before they retry after this
+        error.
+        """
         return self in _REFRESHING
 
 
@@ -233,7 +238,9 @@ _REFRESHING: Final = frozenset(
 
 
 class KafkaError(Exception):
-    """An error code on its way to a response, with the code's default text or a better one."""
+    """An error that is reported in a response, with a custom message or the code's
+    default message.
+    """
 
     def __init__(self, code: ErrorCode, message: str = "") -> None:
         super().__init__(code, message)
@@ -245,7 +252,9 @@ class KafkaError(Exception):
 
 
 def error_code(code: int) -> ErrorCode:
-    """The member for a code from the wire; one that we do not know counts as -1, as in clients."""
+    """Convert a numeric code to an `ErrorCode`. As in clients, an unknown code is
+    UNKNOWN_SERVER_ERROR.
+    """
     try:
         return ErrorCode(code)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Frames on a connection: int32 size, header, body. The network takes the size off and adds it."""
+"""Builds and parses the frames on a connection: an int32 size, a header and a body."""
 
 from __future__ import annotations
 
@@ -14,14 +14,16 @@ from minikafka.protocol.types import Buffer
 _key_and_version = Layout(">hh")
 _size = Layout(">i")
 _header_0 = Layout(">i")
-_header_1 = Layout(">ix")  # and no tagged fields
+_header_1 = Layout(">ix")  # The pad byte is an empty section of tagged fields.
 
 
 def split_request(frame: Buffer) -> tuple[RequestHeader, int]:
-    """Reads the header of a frame (without its size); returns it and where the body begins.
+    """Decode the header of a request frame without its size, and return it with the body's
+    position.
 
-    The header's form depends on the api's first flexible version, so an unknown key cannot be read
-    at all (UnsupportedVersion); an unknown version of a known api can, for ApiVersions must answer.
+    The header's format depends on the API, so an unknown API key raises UnsupportedVersion. An
+    unknown version of a known API is accepted, because the broker must answer ApiVersions requests
+    of any version.
     """
     try:
         key, version = _key_and_version.unpack_from(frame)
@@ -35,12 +37,12 @@ def split_request(frame: Buffer) -> tuple[RequestHeader, int]:
 
 
 def response_header(correlation_id: int, header_version: int) -> bytes:
-    """The header's bytes; `apis.response_header_version` tells the version."""
+    """Encode a response header. Get `header_version` from `apis.response_header_version`."""
     return (_header_1 if header_version else _header_0).pack(correlation_id)
 
 
 def frame_response(correlation_id: int, header_version: int, body: bytes) -> bytes:
-    """A whole response: size, header, body."""
+    """Build a complete response frame, including the size and the header."""
     header = response_header(correlation_id, header_version)
     return _size.pack(len(header) + len(body)) + header + body
 
@@ -48,7 +50,7 @@ def frame_response(correlation_id: int, header_version: int, body: bytes) -> byt
 def frame_request(
     api_key: ApiKey, version: int, correlation_id: int, client_id: str | None, body: bytes
 ) -> bytes:
-    """A whole request: size, header, body."""
+    """Build a complete request frame, including the size and the header."""
     header = RequestHeader(
         request_api_key=api_key,
         request_api_version=version,

@@ -1,4 +1,4 @@
-"""The headers in front of every request and response."""
+"""The schemas of the headers that precede every request and response."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ class RequestHeader(Message, versions=(1, 2), flexible=2):
     request_api_key: Int16 = 0
     request_api_version: Int16 = 0
     correlation_id: Int32 = 0
-    # Classic in version 2 as well: a broker must be able to read the header of an ApiVersions
-    # request that is newer than itself (KIP-511).
+    # This field keeps the non-compact encoding in version 2, because a broker must be able to read
+    # the header of an ApiVersions request from a newer client (KIP-511).
     client_id: Annotated[String | None, never_flexible] = ""
 
 

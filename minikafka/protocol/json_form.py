@@ -1,8 +1,8 @@
-"""Messages as plain JSON values: to compare with Kafka's, to print, to write tests with.
+"""Converts messages to and from plain JSON values, for printing, tests and comparisons with Kafka.
 
-Field names are the schema's in lower camel case; bytes and records are standard base64, a UUID is
-Kafka's 22 characters of URL-safe base64. Fields that the version does not have are left out, and so
-are tagged fields with their default value.
+Field names are the schema's names in lower camel case. Bytes and record batches are standard
+base64, and a UUID is Kafka's 22 characters of URL-safe base64. Fields that the version lacks are
+omitted, and so are tagged fields that have their default value.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ S = TypeVar("S", bound=Struct)
 
 
 def to_json(message: Struct, version: int) -> dict[str, Any]:
-    """The JSON form of a message, or of one of its structs, in a version."""
+    """Convert a message or a nested struct to its JSON form in the given version."""
     out: dict[str, Any] = {}
     for field in fields_of(type(message)):
         if not field.in_version(version):
@@ -34,7 +34,7 @@ def to_json(message: Struct, version: int) -> dict[str, Any]:
 
 
 def from_json(cls: type[S], version: int, data: dict[str, Any]) -> S:
-    """Builds a message from its JSON form; fields that are left out get their defaults."""
+    """Build a message from its JSON form. Missing fields get their default values."""
     message = cls()
     for field in fields_of(cls):
         if not field.in_version(version) or field.wire_name not in data:
@@ -49,12 +49,12 @@ def from_json(cls: type[S], version: int, data: dict[str, Any]) -> S:
 
 
 def uuid_text(uuid: UUID) -> str:
-    """Kafka's text form of a UUID: 22 characters."""
+    """Format a UUID as Kafka does, with 22 characters of URL-safe base64."""
     return urlsafe_b64encode(uuid.bytes).decode().rstrip("=")
 
 
 def uuid_of(text: str) -> UUID:
-    """The UUID of Kafka's text form; ValueError if it is none."""
+    """Parse a UUID in Kafka's base64 format. Raises ValueError if the text is not a valid UUID."""
     return UUID(bytes=urlsafe_b64decode(text + "=="))
 
 

@@ -1,8 +1,11 @@
-"""Values of the metadata log's records: uvarint 1, uvarint record type, uvarint version, body.
+"""Encodes and decodes the record values in the metadata log.
 
-The leading 1 is the version of this frame (KIP-631). Control records of the log (leader change,
-snapshot header, voters) have no such frame: their types lie in the batch records' keys.
-The topic of tiered storage, `__remote_log_metadata`, frames its own four record types the same way.
+A value consists of three unsigned varints and the body. The varints are the frame version, which is
+always 1 (KIP-631), the record type and the record version. Control records, such as leader changes,
+snapshot headers and voter sets, do not use this frame, because their type is stored in the record
+key.
+
+The tiered storage topic `__remote_log_metadata` uses the same frame for its four record types.
 """
 
 from __future__ import annotations
@@ -19,7 +22,9 @@ FRAME_VERSION: Final = 1
 
 
 class RecordTypes:
-    """The record types of one log: numbers and class names. Classes are imported on first use."""
+    """Maps the record type numbers of one log to message classes, which are imported
+    on first use.
+    """
 
     __slots__ = ("_classes", "_names", "_package")
 
@@ -29,7 +34,10 @@ class RecordTypes:
         self._classes: dict[int, type[Message]] = {}
 
     def record_class(self, record_type: int) -> type[Message]:
-        """The class of a record type; UnsupportedVersion for an unknown one."""
+        """Return the message class of a record type.
+
+        Raises UnsupportedVersion for an unknown type.
+        """
         found = self._classes.get(record_type)
         if found is None:
             name = self._names.get(record_type)
@@ -41,7 +49,9 @@ class RecordTypes:
 
 
 def module_name(class_name: str) -> str:
-    """`PartitionChangeRecord` lies in `partition_change_record`."""
+    """Convert a class name such as `PartitionChangeRecord` to its module name,
+    `partition_change_record`.
+    """
     return "".join([f"_{c.lower()}" if c.isupper() else c for c in class_name]).lstrip("_")
 
 
@@ -89,18 +99,21 @@ REMOTE_LOG: Final = RecordTypes(
 
 
 def record_class(record_type: int) -> type[Message]:
-    """The message class of a metadata record type."""
+    """Return the message class of a metadata record type."""
     return METADATA.record_class(record_type)
 
 
 def encode_record(record: Message, version: int) -> bytes:
-    """A metadata record with its frame."""
+    """Encode a metadata record, prefixed with the frame version, its type and its version."""
     frame = put_uvarint(FRAME_VERSION) + put_uvarint(record.api_key) + put_uvarint(version)
     return frame + encode(record, version)
 
 
 def decode_record(value: Buffer, types: RecordTypes = METADATA) -> tuple[Message, int]:
-    """The record in a batch record's value, and its version. Bytes left over are malformed."""
+    """Decode a framed record value, and return the record with its version.
+
+    Raises MalformedMessage if bytes remain after the record.
+    """
     try:
         frame, position = _read_uvarint(value, 0)
         record_type, position = _read_uvarint(value, position)

@@ -1,8 +1,9 @@
-"""What the compiled codecs call for the less common cases; the common ones they spell out inline.
+"""Helpers that the compiled codecs call in uncommon cases. The common cases are generated inline.
 
-Readers take a buffer and a position and return a value and the next position; `first` is a varint's
-first byte, already read. They raise MalformedMessage, or IndexError and `struct.error` where the
-buffer ends, which the compiled decoder turns into MalformedMessage.
+A reader accepts a buffer and a position, and returns a value and the next position. `first` is the
+first byte of a varint, which the caller has already read. Readers raise MalformedMessage for
+invalid data. If the buffer ends early they raise IndexError or `struct.error`, which the compiled
+decoder converts to MalformedMessage.
 """
 
 from __future__ import annotations
@@ -15,19 +16,21 @@ from uuid import UUID, SafeUUID
 from minikafka.protocol.errors import MalformedMessage, UnencodableMessage
 from minikafka.protocol.types import ZERO_UUID, Buffer
 
-MAX_STRING_BYTES: Final = 32767  # Kafka's limit in every version, compact or not
+MAX_STRING_BYTES: Final = 32767  # Kafka's limit in every version, including compact strings.
 MAX_VARINT: Final = 0x7FFFFFFF
 
 ONE_BYTE: Final = tuple(bytes((value,)) for value in range(256))
 
 
 def uvarint(buffer: Buffer, position: int, first: int) -> tuple[int, int]:
-    """Reads on after the first byte of an unsigned LEB128 of at most five bytes and 31 bits."""
+    """Finish reading an unsigned varint of at most five bytes and 31 bits, whose first byte is
+    `first`.
+    """
     if first < 0x80:
         return first, position
     if (second := buffer[position]) < 0x80:
         return first & 0x7F | second << 7, position + 1
-    if (third := buffer[position + 1]) < 0x80:  # the length of most batches
+    if (third := buffer[position + 1]) < 0x80:  # Most batch lengths take three bytes.
         return first & 0x7F | (second & 0x7F) << 7 | third << 14, position + 2
     value = first & 0x7F
     shift = 7
@@ -44,7 +47,7 @@ def uvarint(buffer: Buffer, position: int, first: int) -> tuple[int, int]:
 
 
 def put_uvarint(value: int) -> bytes:
-    """The unsigned LEB128 form of a non-negative number."""
+    """Encode a non-negative number as an unsigned varint (LEB128)."""
     if value < 0x80:
         return ONE_BYTE[value]
     if value < 0x4000:
@@ -66,7 +69,7 @@ _unknown_safety = SafeUUID.unknown
 
 
 def make_uuid(high: int, low: int) -> UUID:
-    """A UUID of two unsigned 64-bit halves; four times as fast as UUID(int=…)."""
+    """Build a UUID from two unsigned 64-bit halves. This is four times as fast as `UUID(int=…)`."""
     number = high << 64 | low
     if not number:
         return ZERO_UUID
@@ -80,14 +83,19 @@ _iter_halves = struct.Struct(">QQ").iter_unpack
 
 
 def read_uuids(buffer: Buffer, position: int, count: int) -> list[UUID]:
-    """An array of `count` UUIDs whose bytes are known to be there."""
+    """Read an array of `count` UUIDs.
+
+    The caller must have checked that the buffer is long enough.
+    """
     return [
         make_uuid(high, low) for high, low in _iter_halves(buffer[position : position + 16 * count])
     ]
 
 
 def read_long_string(buffer: Buffer, position: int, first: int, field: str) -> tuple[str, int]:
-    """The compact string whose length does not fit one byte, or is null and must not be."""
+    """Read a compact string whose length takes more than one byte. Raises MalformedMessage for
+    null.
+    """
     value, position = read_long_nullable_string(buffer, position, first, field)
     if value is None:
         raise null_value(field)
@@ -97,7 +105,7 @@ def read_long_string(buffer: Buffer, position: int, first: int, field: str) -> t
 def read_long_nullable_string(
     buffer: Buffer, position: int, first: int, field: str
 ) -> tuple[str | None, int]:
-    """The compact string whose length does not fit one byte, or is null."""
+    """Read a compact string that is null or whose length takes more than one byte."""
     length, position = uvarint(buffer, position, first)
     if length == 0:
         return None, position
@@ -108,9 +116,11 @@ def read_long_nullable_string(
 
 
 def read_tag(buffer: Buffer, position: int, previous: int) -> tuple[int, int, int]:
-    """The head of a tagged field: its tag, where its bytes begin and where they end.
+    """Read the header of a tagged field, and return the tag and the start and end of the field's
+    data.
 
-    Tags must ascend, starting after `previous`; the bytes must lie within the buffer.
+    Raises MalformedMessage unless the tag is greater than `previous` and the data fits into the
+    buffer.
     """
     first = buffer[position]
     tag, position = uvarint(buffer, position + 1, first)
@@ -125,7 +135,7 @@ def read_tag(buffer: Buffer, position: int, previous: int) -> tuple[int, int, in
 
 
 def skip_tags(buffer: Buffer, position: int, first: int) -> int:
-    """Passes over a tagged section of which no tag is known; returns its end."""
+    """Skip a section of tagged fields, and return the position after it."""
     count, position = uvarint(buffer, position, first)
     tag = -1
     for _ in range(count):
@@ -136,7 +146,9 @@ def skip_tags(buffer: Buffer, position: int, first: int) -> int:
 def keep_tags(
     buffer: Buffer, position: int, first: int
 ) -> tuple[tuple[tuple[int, bytes], ...], int]:
-    """A tagged section of which no tag is known, as (tag, bytes) pairs."""
+    """Read a section of unknown tagged fields, and return (tag, bytes) pairs and the
+    next position.
+    """
     count, position = uvarint(buffer, position, first)
     tags: list[tuple[int, bytes]] = []
     tag = -1
@@ -147,7 +159,9 @@ def keep_tags(
 
 
 class ArrayReaders(dict[int, Callable[[Buffer, int], tuple[Any, ...]]]):
-    """Unpackers for arrays of one number type by count, made on demand and kept while short."""
+    """Maps an element count to a function that unpacks an array of numbers. Only short arrays are
+    cached.
+    """
 
     KEPT: Final = 256
 
@@ -163,7 +177,9 @@ class ArrayReaders(dict[int, Callable[[Buffer, int], tuple[Any, ...]]]):
 
 
 class ArrayWriters(dict[int, Callable[..., bytes]]):
-    """Packers for arrays of one number type by count, made on demand and kept while short."""
+    """Maps an element count to a function that packs an array of numbers. Only short arrays are
+    cached.
+    """
 
     def __init__(self, code: str) -> None:
         super().__init__()
@@ -180,7 +196,10 @@ class ArrayWriters(dict[int, Callable[..., bytes]]):
 
 
 def long_string_prefix(length: int, field: str) -> bytes:
-    """The compact length (already plus one) of a string of more than 126 bytes."""
+    """Encode the compact length of a string of more than 126 bytes.
+
+    `length` is the size plus one.
+    """
     if length > MAX_STRING_BYTES + 1:
         raise too_long_text(field, length - 1)
     return put_uvarint(length)
@@ -189,7 +208,9 @@ def long_string_prefix(length: int, field: str) -> bytes:
 def write_tags(
     out: list[bytes], known: list[tuple[int, bytes]], unknown: Sequence[tuple[int, bytes]] = ()
 ) -> None:
-    """Appends a tagged section: `known` fields that differ from their defaults, and kept ones."""
+    """Append a section of tagged fields: the `known` non-default fields and any preserved unknown
+    ones.
+    """
     if unknown:
         known = sorted((*known, *unknown))
     out.append(put_uvarint(len(known)))
@@ -205,25 +226,25 @@ def write_tags(
 
 
 def null_value(field: str) -> MalformedMessage:
-    """The error for null on the wire where the version does not allow it."""
+    """Create the error for a null value in a field that is not nullable in this version."""
     return MalformedMessage(f"{field} is null, which this version does not allow")
 
 
 def too_many(field: str, count: int) -> MalformedMessage:
-    """The error for an array that announces more elements than the buffer can hold."""
+    """Create the error for an array that declares more elements than the buffer can hold."""
     return MalformedMessage(f"{field} announces {count} elements, more than the bytes that follow")
 
 
 def too_long(field: str, length: int) -> MalformedMessage:
-    """The error for a length that exceeds the buffer or the type's limit."""
+    """Create the error for a length that exceeds the buffer or the limit of its type."""
     return MalformedMessage(f"{field} announces {length} bytes, more than there may be")
 
 
 def too_long_text(field: str, length: int) -> UnencodableMessage:
-    """The error for a string that Kafka could not read back."""
+    """Create the error for a string that is too long for Kafka to decode."""
     return UnencodableMessage(f"{field} has {length} bytes, more than a string may have")
 
 
 def wrong_tag_size(tag: int) -> MalformedMessage:
-    """The error for a known tagged field whose value does not fill its announced size."""
+    """Create the error for a known tagged field whose value does not match its declared size."""
     return MalformedMessage(f"tag {tag} does not have the size it announces")

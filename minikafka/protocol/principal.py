@@ -1,17 +1,19 @@
-"""Who a request comes from (Kafka: KafkaPrincipal)."""
+"""The identity of the user who sent a request, equivalent to Kafka's KafkaPrincipal."""
 
 from typing import Final, NamedTuple
 
 
 class KafkaPrincipal(NamedTuple):
-    """`token_authenticated` says that a delegation token has logged in for its owner (KIP-48)."""
+    """An authenticated identity. `token_authenticated` is true if a delegation token was used
+    (KIP-48).
+    """
 
     type: str
     name: str
     token_authenticated: bool = False
 
     def __str__(self) -> str:
-        """As ACLs and `super.users` spell it: `User:alice`."""
+        """Format the principal as in ACLs and `super.users`, for example `User:alice`."""
         return f"{self.type}:{self.name}"
 
 

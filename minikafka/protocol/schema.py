@@ -1,11 +1,9 @@
-"""Reads a message class's annotations into `Field`s: what the codec compilers and the schema tests
-work on.
+"""Parses the annotations of a message class into `Field` objects for the codec compilers and tests.
 
-A schema module is imported for its classes only; annotations stay text (PEP 563) and are parsed
-here, on first use, because evaluating them through `typing` would cost more than the whole start-up
-budget of a message.
+Annotations stay strings (PEP 563) when a schema module is imported, and this module parses them on
+first use. Evaluating them through `typing` would make startup too slow.
 
-The grammar is small:
+The annotations follow this grammar:
 
     annotation = type | "Annotated[" type "," marker {"," marker} "]"
     type       = ( name | "list[" name "]" ) [ " | None" ]
@@ -13,8 +11,8 @@ The grammar is small:
     marker     = since(v) | until(v) | tag(number, v) | null_since(v) | named("wireName")
                | ignorable | never_null | never_flexible
 
-`tag(number, v)` implies `since(v)` unless another one is given. A nested struct's fields exist
-wherever the field that holds the struct does.
+`tag(number, v)` implies `since(v)` unless the field has an explicit `since`. A nested struct's
+fields exist only in versions that have the field that contains the struct.
 """
 
 from __future__ import annotations
@@ -23,9 +21,10 @@ import re
 import sys
 from typing import Any, Final
 
-FOREVER: Final = 32767  # no version can be higher: api versions are int16
+FOREVER: Final = 32767  # API versions are int16, so no version can be higher.
 
-# How `struct` packs a primitive of fixed size; the compilers write the others out.
+# The `struct` code of each fixed-size primitive. The compilers generate special code for the
+# others.
 PRIMITIVES: Final = {
     "Bool": "?",
     "Int8": "b",
@@ -51,20 +50,25 @@ class _Fresh:
         return "FRESH"
 
 
-# A default that must not be shared: every instance gets a new list, or a new struct of the field's
-# type.
+# Marks a default that must not be shared. Each instance gets a new list or a new struct.
 FRESH: Final[Any] = _Fresh()
 
 
 class Field:
-    """One field of a struct, in all its versions.
+    """The description of one field of a struct across all versions.
 
-    `type_name` is the primitive's name or the struct's; `struct` is that class, None for a
-    primitive. The field is on the wire in versions `since..until`, nullable from `null_since` on,
-    and travels as tag `tag` from `tag_since` on (-1: never). `wire_name` is the schema's name in
-    lower camel case. `never_null`: None is the absent (default) value of a tagged struct and never
-    written as null. `never_flexible`: keeps its classic form in flexible versions
-    (RequestHeader.client_id).
+    Attributes:
+        type_name: The name of the primitive type or of the struct.
+        struct: The struct's class, or None for a primitive.
+        since: The first version that has the field.
+        until: The last version that has the field.
+        null_since: The first version in which the field is nullable.
+        tag: The field's tag, or -1 if it is never a tagged field.
+        tag_since: The first version in which the field is tagged.
+        wire_name: The name in Kafka's schema, in lower camel case.
+        never_null: Whether None means that this tagged struct is absent, instead of null.
+        never_flexible: Whether the field keeps its non-compact encoding in flexible versions, as
+            `RequestHeader.client_id` does.
     """
 
     __slots__ = (
@@ -130,19 +134,19 @@ class Field:
         return f"Field({self.name}: {self.type_name} {self.since}..{self.until})"
 
     def in_version(self, version: int) -> bool:
-        """Whether the version has the field, as an ordinary or as a tagged one."""
+        """Return whether the field exists in `version`, as an ordinary or as a tagged field."""
         return self.since <= version <= self.until
 
     def tagged_in(self, version: int) -> bool:
-        """Whether the field travels in the tagged section of this version."""
+        """Return whether the field is encoded as a tagged field in `version`."""
         return self.tag >= 0 and version >= self.tag_since
 
     def nullable_in(self, version: int) -> bool:
-        """Whether null may stand on the wire in this version."""
+        """Return whether the field may be null in `version`."""
         return self.nullable and not self.never_null and version >= self.null_since
 
     def new_default(self) -> Any:
-        """The value of a field that nobody set."""
+        """Return the field's default value, creating a new list or struct if necessary."""
         if self.default is not FRESH:
             return self.default
         return [] if self.is_array else self.struct()
@@ -152,7 +156,7 @@ _fields: dict[type, tuple[Field, ...]] = {}
 
 
 def fields_of(struct: type) -> tuple[Field, ...]:
-    """The fields of a struct class in wire order, parsed once."""
+    """Return the fields of a struct class in wire order. The result is cached."""
     fields = _fields.get(struct)
     if fields is None:
         module = vars(sys.modules[struct.__module__])

@@ -1,7 +1,7 @@
-"""The SCRAM mechanisms, and the keys that follow from a password (RFC 5802; Kafka: ScramFormatter).
+"""The SCRAM mechanisms and their key derivation (RFC 5802), equivalent to Kafka's ScramFormatter.
 
-Clients, the brokers that check their logins and the controller that stores credentials all compute
-the same. Like Kafka, nobody applies SASLprep: a password is its UTF-8.
+Clients, brokers and the controller share this code. Like Kafka, it does not apply SASLprep, and
+uses a password's UTF-8 bytes as they are.
 """
 
 import hashlib
@@ -13,34 +13,41 @@ MAX_ITERATIONS: Final = 16384
 
 
 class ScramMechanism(NamedTuple):
-    """`name` is as in SaslHandshake, `number` as in requests and records about credentials."""
+    """A SCRAM mechanism. SaslHandshake uses its `name`, and credential requests and records its
+    `number`.
+    """
 
     name: str
     number: int
     hash_name: str
 
     def salted_password(self, password: bytes, salt: bytes, iterations: int) -> bytes:
-        """Slow on purpose: some milliseconds."""
+        """Derive the salted password with PBKDF2, which deliberately takes several milliseconds."""
         return hashlib.pbkdf2_hmac(self.hash_name, password, salt, iterations)
 
     def client_key(self, salted_password: bytes) -> bytes:
-        """What a client proves that it has."""
+        """Derive the client key, which a client proves that it knows during authentication."""
         return self.signature(salted_password, b"Client Key")
 
     def stored_key(self, client_key: bytes) -> bytes:
-        """What a server keeps to check that proof; nobody can log in with it."""
+        """Derive the stored key, which lets a server verify a client's proof but not impersonate
+        the client.
+        """
         return hashlib.new(self.hash_name, client_key).digest()
 
     def server_key(self, salted_password: bytes) -> bytes:
-        """What a server proves that it has."""
+        """Derive the server key, which a server proves that it knows during authentication."""
         return self.signature(salted_password, b"Server Key")
 
     def signature(self, key: bytes, message: bytes) -> bytes:
-        """The HMAC of `message`."""
+        """Return the HMAC of `message` under `key`."""
         return hmac.digest(key, message, self.hash_name)
 
     def masked(self, value: bytes, stored_key: bytes, transcript: bytes) -> bytes:
-        """The proof of a client key, and the client key of a proof. ValueError: another length."""
+        """XOR `value` with the client signature, which turns a client key into a proof and back.
+
+        Raises ValueError if `value` does not have the length of the signature.
+        """
         mask = self.signature(stored_key, transcript)
         return bytes(a ^ b for a, b in zip(value, mask, strict=True))
 

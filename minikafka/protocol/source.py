@@ -1,4 +1,4 @@
-"""Python source under construction: what the compilers of decoders and encoders share."""
+"""Code generation helpers that the decoder compiler and the encoder compiler share."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ _structs: dict[str, struct.Struct] = {}
 
 
 def struct_for(codes: str) -> struct.Struct:
-    """The big-endian `struct.Struct` for these codes; one for all compiled codecs."""
+    """Return the big-endian `struct.Struct` for these format codes. All compiled codecs share the
+    cache.
+    """
     made = _structs.get(codes)
     if made is None:
         made = _structs[codes] = struct.Struct(">" + codes)
@@ -22,7 +24,9 @@ def struct_for(codes: str) -> struct.Struct:
 
 
 class Source:
-    """Lines of a function at a growing depth, and the objects its names stand for."""
+    """The source lines of a function being generated, and the global objects that those lines refer
+    to.
+    """
 
     def __init__(self, names: dict[str, Any], function: str, title: str) -> None:
         self._function, self._title = function, title
@@ -32,34 +36,38 @@ class Source:
         self._count = 0
 
     def add(self, text: str) -> None:
-        """Adds one line at the present depth."""
+        """Append one line at the current indentation."""
         self._lines.append(" " * self.depth + text)
 
     @contextmanager
     def block(self, head: str) -> Iterator[None]:
-        """Adds `head`, and one level deeper what is added meanwhile."""
+        """Append the line `head`, and indent the lines that are added inside the `with` block."""
         self.add(head)
         self.depth += 1
         yield
         self.depth -= 1
 
     def add_first(self, text: str) -> None:
-        """Adds a line at the head of the function's body."""
+        """Insert a line at the start of the function's body."""
         self._lines.insert(1, " " + text)
 
     def fresh(self, prefix: str) -> str:
-        """A variable name that was not used before."""
+        """Return a new variable name that starts with `prefix`."""
         self._count += 1
         return f"{prefix}{self._count}"
 
     def constant(self, prefix: str, value: Any) -> str:
-        """A name for an object that the function uses."""
+        """Make `value` available to the generated function, and return the name under
+        which it is.
+        """
         name = self.fresh(prefix)
         self.names[name] = value
         return name
 
     def is_default(self, field: Field, value: str) -> str:
-        """The expression for "this field has its default"."""
+        """Return an expression that tests whether the expression `value` equals the field's
+        default.
+        """
         if field.default is FRESH:
             if field.is_array:
                 return f"{value} is not None and not {value}"
@@ -71,17 +79,19 @@ class Source:
         return f"{value} == {field.default!r}"
 
     def compile(self) -> Any:
-        """Compiles the lines and returns the function they define."""
+        """Compile the source and return the function that it defines."""
         exec(compile(self.text(), f"<{self._function} {self._title}>", "exec"), self.names)
         return self.names[self._function]
 
     def text(self) -> str:
-        """The source written so far."""
+        """Return the source code that has been generated so far."""
         return "\n".join(self._lines)
 
 
 def live_fields(struct: type, version: int) -> tuple[list[Field], list[Field], list[Field]]:
-    """The fields of a struct in a version: ordinary, tagged (by ascending tag), and absent."""
+    """Split a struct's fields for a version into ordinary, tagged (sorted by tag) and absent
+    fields.
+    """
     ordinary, tagged, absent = [], [], []
     for field in fields_of(struct):
         if not field.in_version(version):
@@ -95,7 +105,9 @@ def live_fields(struct: type, version: int) -> tuple[list[Field], list[Field], l
 
 
 def least_bytes(struct: type, version: int, flexible: bool) -> int:
-    """The bytes that an instance has at least: what bounds an array's count by the bytes left."""
+    """Return the minimum encoded size of a struct, which the decoder uses to reject impossible
+    counts.
+    """
     ordinary, _, _ = live_fields(struct, version)
     total = 1 if flexible else 0
     for field in ordinary:
@@ -108,7 +120,9 @@ def _is_bare_null(field: Field, version: int) -> bool:
 
 
 def least_bytes_of(field: Field, version: int, flexible: bool, element: bool = False) -> int:
-    """The bytes that a field's value, or one element of its array, has at least."""
+    """Return the minimum encoded size of a field, or of one element of its array if `element` is
+    true.
+    """
     flexible = flexible and not field.never_flexible
     if field.is_array and not element:
         return 1 if flexible else 4

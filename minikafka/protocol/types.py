@@ -1,5 +1,4 @@
-"""The words a schema module is written in: primitive types, version markers, `Struct` and
-`Message`.
+"""The building blocks of schema modules: primitive types, version markers, `Struct` and `Message`.
 
     class TopicData(Struct):
         name: Annotated[String, until(12)] = ""
@@ -10,10 +9,11 @@
         cluster_id: Annotated[String | None, tag(0, 12), ignorable] = None
         topics: list[TopicData] = FRESH
 
-A class body lists the fields of all versions in wire order, each with its default: the value it
-takes in a version that does not carry it. The annotations are text to Python and read by
-`protocol.schema`; to a type checker the classes are keyword-only dataclasses. Instances are mutable
-and have slots; nothing is compiled before the first instance.
+A class body lists the fields of all versions in wire order. Each field has a default, which is also
+its value in versions that lack the field. Python leaves the annotations as strings, and
+`protocol.schema` parses them. Type checkers treat the classes as keyword-only dataclasses.
+Instances are mutable and use slots. A class's constructor is compiled when the first instance is
+created.
 """
 
 from __future__ import annotations
@@ -29,13 +29,15 @@ if TYPE_CHECKING:
     from typing import Protocol
 
     class Region(Protocol):
-        """Bytes that lie elsewhere, say in a file: the encoder writes their `size` as the length of
-        the field and hands the object itself on as a part.
+        """A range of bytes that is stored elsewhere, for example in a file.
+
+        The encoder writes `size` as the length of the field, and outputs the region object itself
+        as a separate part.
         """
 
         @property
         def size(self) -> int:
-            """The number of bytes."""
+            """The length of the region in bytes."""
 
 
 __all__ = [
@@ -75,10 +77,10 @@ Uint32: TypeAlias = int
 Int64: TypeAlias = int
 Float64: TypeAlias = float
 String: TypeAlias = str
-Bytes: TypeAlias = bytes  # any Buffer can be encoded, decoding gives bytes
+Bytes: TypeAlias = bytes  # Any Buffer can be encoded, and decoding returns bytes.
 Uuid: TypeAlias = UUID
 Buffer: TypeAlias = bytes | bytearray | memoryview
-# Record batches, never looked into here. Decoding gives a memoryview of the input, without a copy.
+# Record batches, which the codec treats as opaque. Decoding returns a memoryview of the input.
 Records: TypeAlias = "Buffer | Region"
 TopicPartition: TypeAlias = tuple[str, int]
 
@@ -86,37 +88,39 @@ ZERO_UUID: Final = UUID(int=0)
 
 
 def since(version: int) -> None:
-    """Marks the first version that has the field."""
+    """Mark the first version that has the field."""
 
 
 def until(version: int) -> None:
-    """Marks the last version that has the field."""
+    """Mark the last version that has the field."""
 
 
 def tag(number: int, version: int) -> None:
-    """Marks a field that travels as tagged field `number` from `version` on."""
+    """Mark a field that is encoded as the tagged field `number`, starting with `version`."""
 
 
 def null_since(version: int) -> None:
-    """Marks the first version in which a field `| None` may be null."""
+    """Mark the first version in which a field whose type includes None may be null."""
 
 
 def named(wire_name: str) -> None:
-    """Gives the schema's name where it is not the camel case of ours."""
+    """Set the field's name in Kafka's schema, if that is not the camel case form of the Python
+    name.
+    """
 
 
-# Marks a field that is silently dropped in versions without it; others must then have their
-# default.
+# Marks a field that is silently dropped in versions that lack it. Any other field must have its
+# default value to be encoded in such a version.
 ignorable: Final = "ignorable"
-# Marks a tagged struct whose None means "absent, all defaults": it is never null on the wire.
+# Marks a tagged struct for which None means that the field is absent. It is never encoded as null.
 never_null: Final = "never_null"
-# Marks a field that keeps the classic encoding in flexible versions.
+# Marks a field that keeps the non-compact encoding in flexible versions.
 never_flexible: Final = "never_flexible"
 
 
 class _StructType(type):
-    """Turns the annotated defaults of a class body into slots, while the class is made and not a
-    second time after.
+    """The metaclass that turns annotated fields into slots, without creating the class a second
+    time.
     """
 
     def __new__(
@@ -134,17 +138,19 @@ class _StructType(type):
 
 @dataclass_transform(kw_only_default=True)
 class Struct(metaclass=_StructType):
-    """A mutable value with the fields of a schema: keyword constructor, equality by fields, a repr
-    of what was set.
+    """The base class of schema structs, which are mutable and compare equal if their fields do.
+
+    The constructor accepts the fields as keyword arguments. The repr shows only fields that differ
+    from their defaults.
     """
 
     _defaults: ClassVar[dict[str, Any]]
 
-    __hash__ = None  # type: ignore[assignment]  # mutable values are no keys
+    __hash__ = None  # type: ignore[assignment]  # Mutable values must not be hashable.
 
     def __init__(self, **values: Any) -> None:
-        # The first instance compiles the constructor of its class; importing a schema stays free of
-        # that.
+        # The constructor is compiled when the first instance is created, so importing a schema
+        # stays cheap.
         cls = type(self)
         cls.__init__ = _compile_init(cls)  # type: ignore[method-assign]
         self.__init__(**values)  # type: ignore[misc]
@@ -165,13 +171,15 @@ class Struct(metaclass=_StructType):
 
 
 class Message(Struct):
-    """The outermost struct of a schema: a request, response, header or record.
+    """The top-level struct of a schema: a request, response, header or record.
 
-    `api_key` is the request's key or the record's type (-1: neither), `versions` the first and last
-    version that Kafka 4.3 reads, `flexible` the first with compact lengths and tagged fields.
-    `unknown_tags` holds (tag, bytes) pairs that the decoder met at the top level and does not know;
-    they are written back, so that passing a message on loses nothing. Unknown tags of nested
-    structs are skipped.
+    Attributes:
+        api_key: The API key or the record type, or -1 if the message has neither.
+        versions: The first and last version that Kafka 4.3 can read.
+        flexible: The first version with compact lengths and tagged fields.
+        unknown_tags: The (tag, bytes) pairs of unknown top-level tagged fields. The encoder writes
+            them back, so forwarding a message preserves them. Unknown tags in nested structs are
+            skipped.
     """
 
     api_key: ClassVar[int]
@@ -192,7 +200,9 @@ def _slot_names(cls: type[Struct]) -> tuple[str, ...]:
 
 
 def _compile_init(cls: type[Struct]) -> Any:
-    """Writes `def __init__(self, *, a=…, b=…)` with the fields' defaults and compiles it."""
+    """Generate and compile an `__init__` method that has one parameter with a default for each
+    field.
+    """
     values: dict[str, Any] = {"FRESH": FRESH}
     fields = {field.name: field for field in fields_of(cls)}
     parameters, lines = [], []
@@ -207,19 +217,24 @@ def _compile_init(cls: type[Struct]) -> Any:
             values[f"default_{name}"] = default
             lines.append(f" self.{name} = {name}")
             parameters.append(f"{name}=default_{name}")
-    # Not keyword-only, whose defaults would be looked up one by one; type checkers insist on it.
+    # The parameters are not keyword-only, because those defaults are slower to look up. Type
+    # checkers still require keywords.
     source = f"def __init__(self, {', '.join(parameters)}):\n" + "\n".join(lines or [" pass"])
     exec(compile(source, f"<init {cls.__name__}>", "exec"), values)
     return cast("Any", values["__init__"])
 
 
 class EncodedArray(list[Any]):
-    """An array of structs, some of them as their bytes, from `compile_element_encoder`."""
+    """An array of structs in which some elements are already bytes from
+    `compile_element_encoder`.
+    """
 
     __slots__ = ()
 
     def unencoded(self, out: list[bytes]) -> Iterator[Any]:
-        """Append the encoded items to `out`, and yield each other one when it is its turn."""
+        """Walk through the array in order, appending encoded elements to `out` and yielding the
+        others.
+        """
         for item in self:
             if type(item) is bytes:
                 out.append(item)

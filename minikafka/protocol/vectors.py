@@ -1,9 +1,12 @@
-"""Checks the codecs against vectors: messages and the bytes that Kafka's serialisers gave them.
+"""Checks the codecs against test vectors, which pair a message with the bytes that Kafka produced.
 
-A vector is a JSON object. `name`, `type`, `version`, `apiKey`, `flexible` and `headerVersion` say
-what it is, `json` is the message (see `json_form`) and `hex` its bytes; `unknownTags` lists tagged
-fields at the top level that no schema knows; `frame` is a whole request or response with its
-header, `framedHex` a metadata or coordinator record with the head that says which record it is.
+A vector is a JSON object with these keys:
+
+- `name`, `type`, `version`, `apiKey`, `flexible` and `headerVersion` identify the schema.
+- `json` is the message (see `json_form`), and `hex` is its encoding.
+- `unknownTags` lists top-level tagged fields that are not in the schema.
+- `frame` is a complete request or response including its header.
+- `framedHex` is a metadata or coordinator record including the prefix that identifies its type.
 """
 
 from __future__ import annotations
@@ -22,14 +25,17 @@ Vector = dict[str, Any]
 
 
 def check(vector: Vector, classes: dict[str, type[Message]]) -> str | None:
-    """The first difference between our codec and a vector, None if there is none."""
+    """Describe the first difference between the codec's output and a vector, or return None if they
+    match.
+    """
     cls = classes.get(vector["name"])
     if cls is None:
         return "there is no such schema"
     try:
         return next((text for text in _differences(vector, cls) if text), None)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
-        # Only a ProtocolError would be regular, but whatever the codec raises, the vector failed.
+        # The codec should raise only ProtocolError, but any exception counts as a failure of the
+        # vector.
         return f"{type(error).__name__}: {error}"
 
 
@@ -133,7 +139,9 @@ def _same(what: str, expected: Any, actual: Any) -> str | None:
 
 
 def first_difference(expected: Any, actual: Any, path: str) -> str | None:
-    """Where two JSON values differ first; stricter than ==, for which True is 1."""
+    """Describe where two JSON values first differ, or return None. Unlike with ==, True differs
+    from 1.
+    """
     if isinstance(actual, float) and not isinstance(expected, bool):
         same = expected == actual or (math.isnan(actual) and str(expected).lower() == "nan")
         same = same or str(expected) == {math.inf: "Infinity", -math.inf: "-Infinity"}.get(actual)

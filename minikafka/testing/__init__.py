@@ -1,12 +1,14 @@
-"""Real brokers for tests, with faults, a clock that can be moved, and snapshots.
+"""The test kit: real Kafka brokers for tests, with fault injection, a movable clock and snapshots.
 
     with Cluster(brokers=3) as kafka:
         with kafka.faults.kill(1):
             run_my_service(kafka.bootstrap)
 
-See docs/testing.md, and ADR 17 for the design. The modules here run in the test's process, but for
-`fork_server`; those of `node` run in each broker's. Every pytest run imports this package for its
-plugin, so the names below are imported when they are first used.
+See docs/testing.md for usage and ADR 17 for the design. The modules of `node` run in each broker's
+process, and `processes.fork_server` runs in a separate process. All other modules run in the test's
+process.
+
+Every pytest run imports this package to load its plugin, so the public names are imported lazily.
 """
 
 from importlib import import_module

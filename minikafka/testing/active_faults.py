@@ -1,7 +1,7 @@
-"""The faults in effect, and bringing the nodes in line with them.
+"""Tracks the active faults of a cluster and applies them to its nodes.
 
-The state of the nodes is derived from the whole list after each change, so faults may overlap and
-end in any order.
+After each change, the state of the nodes is recomputed from the whole list of faults. Faults can
+therefore overlap and end in any order.
 """
 
 from __future__ import annotations
@@ -22,14 +22,17 @@ from minikafka.testing.timing import Duration, expect
 
 
 class Outage(NamedTuple):
-    """A node's process is paused, or else gone."""
+    """The effect of a fault that pauses a node's process (`is_pause`) or keeps the process down."""
 
     node: int
     is_pause: bool = False
 
 
 class Undo(NamedTuple):
-    """What takes back a change when its fault ends before a reset, or also with one."""
+    """A callback that reverts a change when its fault ends.
+
+    A reset or `Faults.end_all` calls the callback only if `is_due_at_reset` is true.
+    """
 
     run: Callable[[], None]
     is_due_at_reset: bool = False
@@ -40,7 +43,16 @@ E = TypeVar("E")
 
 
 class Fault:
-    """A fault in effect. It ends with `end()`, its `with` or `async with` block, or a reset."""
+    """A fault that was injected by a method of `Cluster.faults`.
+
+    The fault ends when you call `end()`, when its `with` or `async with` block exits, or when the
+    cluster is reset. Do not create instances yourself.
+
+    Args:
+        text: The description of the fault in the event log. Also available as an attribute.
+        effects: The changes that the fault makes to the nodes. For internal use.
+        end: The callback that ends the fault. For internal use.
+    """
 
     def __init__(self, text: str, effects: Sequence[Effect], end: Callable[[Fault], None]) -> None:
         self.text = text
@@ -52,7 +64,11 @@ class Fault:
 
     @property
     def hits(self) -> int:
-        """How many requests a fault of requests has hit, on all nodes together."""
+        """The number of requests that this fault has affected so far, summed over all nodes.
+
+        Only `error`, `delay_response`, `drop_response` and `observe` count requests. For other
+        faults the value is 0.
+        """
         for each in self.effects:
             if isinstance(each, RequestFault):
                 matched = max(0, count_of(each.counter) - each.skip)
@@ -61,11 +77,21 @@ class Fault:
 
     @property
     def aio(self) -> AsyncFault:
-        """`wait` and `end` as coroutines."""
+        """An object that provides `wait` and `end` as coroutines, for async tests."""
         return AsyncFault(self)
 
     def wait(self, hits: int = 1, *, timeout: Duration | None = None) -> None:
-        """Wait until so many requests have been hit. Raises WaitTimeout."""
+        """Wait until this fault has affected a number of requests.
+
+        Args:
+            hits: The number of requests to wait for, counted from the start of the fault.
+            timeout: How long to wait, as seconds, a `timedelta` or a string such as "250ms". The
+                default is the test kit's timeout, which is 30 seconds unless configured.
+
+        Raises:
+            WaitTimeout: Fewer requests were affected within the timeout.
+            ValueError: `timeout` is not a valid duration.
+        """
         __tracebackhide__ = True
 
         def attempt() -> None:
@@ -75,7 +101,13 @@ class Fault:
         expect(attempt, timeout)
 
     def end(self) -> None:
-        """End the fault; after the last one, wait until all replicas are in sync. Idempotent."""
+        """End the fault. Calling this method again has no effect.
+
+        If this was the last fault that impaired a node, wait until all replicas are in sync again.
+
+        Raises:
+            ClusterError: The cluster did not recover in time.
+        """
         self._end(self)
 
     def __enter__(self) -> Self:
@@ -92,7 +124,11 @@ class Fault:
 
 
 class AsyncFault:
-    """The methods of `Fault` as coroutines."""
+    """The methods of `Fault` as coroutines, available as `fault.aio`.
+
+    Args:
+        fault: The fault to wrap.
+    """
 
     def __init__(self, fault: Fault) -> None:
         self.blocking = fault
@@ -102,7 +138,7 @@ class AsyncFault:
 
 
 class ActiveFaults:
-    """The faults of one cluster that have not ended."""
+    """The list of a cluster's faults that have not ended yet."""
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
@@ -111,13 +147,15 @@ class ActiveFaults:
 
     @property
     def harms_nodes(self) -> bool:
-        """Whether a fault may keep a node from serving or from replicating."""
+        """Whether an active fault may prevent a node from serving requests or replicating."""
         return any(_harms_nodes(each) for fault in self._faults for each in fault.effects)
 
     def begin(
         self, text: str, *effects: Effect, first: Callable[[], object] | None = None
     ) -> Fault:
-        """Log the fault, call `first`, and apply the effects."""
+        """Start a fault: log `text` as an event, call `first`, and apply the effects
+        to the nodes.
+        """
         with self._lock:
             if any(map(_harms_nodes, effects)) and not self.harms_nodes:
                 self._create_internal_topics()
@@ -131,14 +169,16 @@ class ActiveFaults:
             return fault
 
     def end_outages(self, node: int) -> bool:
-        """End the faults that keep this node down; returns whether there were any."""
+        """End the faults that keep `node` down, and return whether there were any."""
         found = [fault for fault in self._faults if Outage(node) in fault.effects]
         for fault in found:
             fault.end()
         return bool(found)
 
     def end_all(self) -> bool:
-        """End all faults and start the nodes that have died; returns whether there were faults."""
+        """End all faults and restart the nodes that have exited. Return whether any fault was
+        active.
+        """
         with self._lock:
             ended, self._faults = self._faults, []
             self._apply(*ended)
@@ -190,7 +230,10 @@ class ActiveFaults:
         return node in running and has_quorum and not is_hindered
 
     def _create_internal_topics(self) -> None:
-        """While all brokers are there to take their replicas, as in a cluster with a past."""
+        """Create the coordinators' topics while all brokers are still available to host replicas.
+
+        A cluster that has been in use would already have these topics when a node fails.
+        """
         nodes, names = self._nodes, [CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC]
         if len(nodes.ids) > 1 and not nodes.view().topics.keys() >= set(names):
             nodes.spread(nodes.call_controller("metadata.create_with_defaults", names))

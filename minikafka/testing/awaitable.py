@@ -1,4 +1,4 @@
-"""The `await` forms of blocking calls, for asyncio and for trio (under anyio)."""
+"""Turns the test kit's blocking calls into coroutines, for asyncio and for trio (under anyio)."""
 
 from __future__ import annotations
 
@@ -13,11 +13,14 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _ABANDONED: ContextVar[threading.Event] = ContextVar("abandoned")
-__tracebackhide__ = True  # for pytest
+__tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
 def running_library() -> str | None:
-    """Which event loop runs in this thread: "asyncio", "trio" or None. Imports neither."""
+    """Return "asyncio" or "trio" if that library's event loop runs in this thread, or else None.
+
+    This function does not import either library.
+    """
     probes = (("asyncio", "asyncio", "get_running_loop"), ("trio", "trio.lowlevel", "current_task"))
     for library, module, function in probes:
         try:
@@ -29,7 +32,7 @@ def running_library() -> str | None:
 
 
 async def in_thread(call: Callable[[], T]) -> T:
-    """Make a blocking call in a worker thread, while the caller's event loop goes on."""
+    """Run a blocking call in a worker thread, so that the caller's event loop keeps running."""
     abandoned, context = threading.Event(), copy_context()
     context.run(_ABANDONED.set, abandoned)
     if running_library() == "trio":
@@ -44,7 +47,9 @@ async def in_thread(call: Callable[[], T]) -> T:
 
 
 def is_abandoned() -> bool:
-    """Whether this is a call of `in_thread` whose task has been cancelled."""
+    """Return whether the current code runs under `in_thread` and the awaiting task
+    was cancelled.
+    """
     abandoned = _ABANDONED.get(None)
     return abandoned is not None and abandoned.is_set()
 
@@ -52,7 +57,7 @@ def is_abandoned() -> bool:
 def awaitable(
     method: Callable[Concatenate[Any, P], T],
 ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
-    """A coroutine method that calls `method` on `self.blocking` in a worker thread."""
+    """Create a coroutine method that calls `method` on `self.blocking` in a worker thread."""
 
     async def call(self: Any, /, *arguments: P.args, **options: P.kwargs) -> T:
         return await in_thread(partial(method, self.blocking, *arguments, **options))

@@ -1,4 +1,4 @@
-"""An event loop in a thread of its own, and waiting for it from other threads."""
+"""Runs an event loop in a background thread, and lets other threads wait for its results."""
 
 from __future__ import annotations
 
@@ -23,23 +23,30 @@ from minikafka.testing.timing import monotonic_s
 T = TypeVar("T")
 
 _AHEAD_MAX_NS: Final = 3500 * 10**9
-"""Just below the default of `log.message.timestamp.after.max.ms`."""
-__tracebackhide__ = True  # for pytest
+"""The limit for future timestamps, just below the default of `log.message.timestamp.after.max.ms`.
+"""
+__tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
 class _RealTimeLoop(asyncio.SelectorEventLoop):
-    """Its timers go by real time, whatever the test has done to `time.monotonic`."""
+    """An event loop whose timers use real time, even if the test has patched `time.monotonic`."""
 
     def time(self) -> float:
         return monotonic_s()
 
     async def getaddrinfo(self, host: Any, port: Any, **options: Any) -> Any:
-        """Without the executor, whose greenlets may not wake the loop (gevent/gevent#2213)."""
+        """Resolve a host name in the event loop's own thread.
+
+        Under gevent, the executor's greenlets may fail to wake the loop (gevent/gevent#2213).
+        """
         return socket.getaddrinfo(host, port, **options)
 
 
 class ClientLoop:
-    """Owns the thread, which is one of the system even under gevent, from now until `close`."""
+    """An event loop that runs in a background thread until `close` is called.
+
+    The thread is a real operating system thread, even under gevent.
+    """
 
     def __init__(self) -> None:
         self._pid = real_os.getpid()
@@ -58,11 +65,14 @@ class ClientLoop:
 
     @property
     def is_current(self) -> bool:
-        """Whether the caller runs on this loop, as a hook of the client does."""
+        """Whether the caller is running on this event loop, as a client's callbacks do."""
         return asyncio._get_running_loop() is self._loop
 
     def submit(self, begin: Callable[[], Awaitable[T]]) -> Future[T]:
-        """Await `begin()` in a task. Raises RuntimeError if the loop would never get to it."""
+        """Await `begin()` in a task on this event loop, and return a future for the result.
+
+        Raises RuntimeError if the loop is closed or was started by the parent of a forked process.
+        """
 
         async def run() -> T:
             WALL_TIME_NS.set(_within_reach(WALL_TIME_NS.get()))
@@ -75,7 +85,7 @@ class ClientLoop:
         return asyncio.run_coroutine_threadsafe(run(), self._loop)
 
     def close(self) -> None:
-        """Cancel what is left, and return when the loop is closed."""
+        """Cancel the remaining tasks and wait until the event loop is closed."""
         self._is_closed = True
         self._loop.call_soon_threadsafe(self._loop.stop)
         result_of(self._ended)
@@ -84,11 +94,12 @@ class ClientLoop:
 
     def _run(self, started: Future[asyncio.AbstractEventLoop]) -> None:
         try:
-            # Made here: gevent's sockets and selectors belong to the thread that has made them.
+            # The loop is created here because gevent binds sockets and selectors to the thread that
+            # creates them.
             with asyncio.Runner(loop_factory=_RealTimeLoop) as runner:
                 started.set_result(runner.get_loop())
                 runner.get_loop().run_forever()
-        except OSError as error:  # no file descriptors are left
+        except OSError as error:  # The process has run out of file descriptors.
             if started.done():
                 raise
             started.set_exception(error)
@@ -97,20 +108,24 @@ class ClientLoop:
 
 
 def result_of(future: Future[T]) -> T:
-    """Block until the future is done. Under gevent the other greenlets go on meanwhile.
+    """Block until the future is done, and return its result.
 
-    The wait is for a pipe, not a lock: gevent's locks serve threads badly, and blockbuster forbids
-    waiting for one in an event loop, where a proxy must wait briefly for each call to begin.
+    Under gevent, other greenlets keep running during the wait. The function waits on a pipe instead
+    of a lock for two reasons. gevent's locks do not work well across threads. Also, blockbuster
+    forbids waiting for a lock inside an event loop, where a `ClientProxy` has to wait briefly for
+    each call to start.
     """
     if not future.done():
         readable, writable = real_os.pipe()
 
         def wake(_: object) -> None:
-            real_os.write(writable, b".")  # a forked child may hold it open
+            # Closing is not enough, because a forked child may hold the pipe open.
+            real_os.write(writable, b".")
             real_os.close(writable)
             real_os.close(readable)
 
-        # A copy of our own, since `wake` may come before the wait, or long after it.
+        # Duplicate the descriptor, because `wake` may close the original before or long after the
+        # wait.
         own = real_os.dup(readable)
         try:
             future.add_done_callback(wake)
@@ -124,7 +139,10 @@ def result_of(future: Future[T]) -> T:
 
 
 def _within_reach(time_ns: Callable[[], int]) -> Callable[[], int]:
-    """A clock for timestamps: real time where the test's is so far ahead that brokers refuse it."""
+    """Wrap the clock that timestamps records, so that brokers accept the timestamps.
+
+    The wrapper returns real time if the test has set its clock too far into the future.
+    """
 
     def now_ns() -> int:
         seen_ns, real_ns = time_ns(), real_time_ns()

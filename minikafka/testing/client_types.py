@@ -1,7 +1,7 @@
-"""The types of the SDK's clients in a plain test: their methods without `await`.
+"""Type annotations for the SDK's clients in synchronous tests, where calls need no `await`.
 
-They are for annotations, such as `kafka_producer: BlockingProducer`. An async test annotates the
-same fixture as `Producer`. At run time both are a `ClientProxy`.
+A synchronous test writes `kafka_producer: BlockingProducer`. An async test annotates the same
+fixture as `Producer`. At run time the object is a `ClientProxy` in both cases.
 """
 
 from __future__ import annotations
@@ -42,7 +42,11 @@ def _plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any
 
 
 class BlockingProducer(ABC, Generic[K, V]):
-    """`Producer`, whose calls block. `send` returns when the record is acknowledged."""
+    """The type of the SDK's `Producer` in a synchronous test.
+
+    The methods have the same parameters, results and exceptions as those of `Producer`, but they
+    block instead of being awaited. `send` returns when the broker has acknowledged the record.
+    """
 
     start = _blocking(Producer.start)
     close = _blocking(Producer.close)
@@ -64,7 +68,23 @@ class BlockingProducer(ABC, Generic[K, V]):
         headers: HeadersLike = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
-    ) -> RecordMetadata: ...
+    ) -> RecordMetadata:
+        """Send one record and wait until the broker has acknowledged it.
+
+        Args:
+            topic: The topic to write to.
+            value: The record's value, or None for a tombstone.
+            key: The record's key, which selects the partition unless `partition` is given.
+            headers: The record's headers.
+            partition: The partition to write to.
+            timestamp_ms: The record's timestamp in milliseconds since the epoch, by default now.
+
+        Returns:
+            The record's metadata, including its partition and offset.
+
+        Raises:
+            Exception: Any error of `Producer.send`, or the error with which delivery failed.
+        """
 
     @abstractmethod
     def post(
@@ -76,7 +96,20 @@ class BlockingProducer(ABC, Generic[K, V]):
         headers: HeadersLike = (),
         partition: int | None = None,
         timestamp_ms: int | None = None,
-    ) -> None: ...
+    ) -> None:
+        """Queue one record without waiting for it. Call `flush` to wait for delivery.
+
+        Args:
+            topic: The topic to write to.
+            value: The record's value, or None for a tombstone.
+            key: The record's key, which selects the partition unless `partition` is given.
+            headers: The record's headers.
+            partition: The partition to write to.
+            timestamp_ms: The record's timestamp in milliseconds since the epoch, by default now.
+
+        Raises:
+            Exception: Any error of `Producer.post`.
+        """
 
     @abstractmethod
     def send_many(
@@ -88,12 +121,39 @@ class BlockingProducer(ABC, Generic[K, V]):
         headers: HeadersLike = (),
         partition: int | None = None,
         timeout_ms: float | None = None,
-    ) -> list[SentBatch]: ...
+    ) -> list[SentBatch]:
+        """Send several records and wait until the brokers have acknowledged all of them.
+
+        Args:
+            topic: The topic to write to.
+            values: The value of each record.
+            keys: One key for each value, or None for records without keys.
+            headers: Headers to add to every record.
+            partition: The partition to write all records to.
+            timeout_ms: The time limit of the call in milliseconds, as in `Producer.send_many`.
+
+        Returns:
+            The batches that were written, with their partitions and offsets.
+
+        Raises:
+            Exception: The first error, as for `send`. Other records may have been written.
+        """
 
     @abstractmethod
     def transaction(
         self, consumer: BlockingConsumer[Any, Any] | None = None, *, timeout_ms: float | None = None
-    ) -> AbstractContextManager[None]: ...
+    ) -> AbstractContextManager[None]:
+        """Run a `with` block as a transaction, which is aborted if the block raises.
+
+        Args:
+            consumer: A consumer whose offsets are committed with the transaction. It is rewound
+                unless the commit succeeds.
+            timeout_ms: The time limit in milliseconds for beginning and for ending the transaction.
+
+        Returns:
+            A context manager. Entering and exiting it raise the errors of `begin_transaction` and
+            `commit_transaction`.
+        """
 
     @abstractmethod
     def send_offsets(
@@ -102,12 +162,31 @@ class BlockingProducer(ABC, Generic[K, V]):
         offsets: Mapping[TopicPartition, int] | None = None,
         *,
         timeout_ms: float | None = None,
-    ) -> None: ...
+    ) -> None:
+        """Commit a consumer group's offsets as part of the open transaction (KIP-447).
+
+        Args:
+            consumer: The consumer whose group the offsets belong to.
+            offsets: The offsets to commit. By default they cover all records that the consumer has
+                returned.
+            timeout_ms: The time limit of the call in milliseconds.
+
+        Raises:
+            Exception: Any error of `Producer.send_offsets`. The transaction must then be aborted.
+        """
 
 
 class BlockingConsumer(ABC, Generic[K, V]):
-    """`Consumer`, whose calls block. Reads without `timeout_ms` raise WaitTimeout after
-    `read_timeout`, by default the kit's timeout.
+    """The type of the SDK's `Consumer` in a synchronous test.
+
+    The methods have the same parameters, results and exceptions as those of `Consumer`, but they
+    block instead of being awaited. Iterate with `for` instead of `async for`.
+
+    Attributes:
+        read_timeout: How long a read without `timeout_ms` waits for each record before it raises
+            WaitTimeout. None selects the test kit's timeout.
+        assignment: The partitions that are currently assigned to the consumer.
+        failure: The error that permanently stopped the consumer, or None.
     """
 
     read_timeout: Duration | None
@@ -141,17 +220,61 @@ class BlockingConsumer(ABC, Generic[K, V]):
     def __iter__(self) -> Iterator[ConsumerRecord[K, V]]: ...
 
     @abstractmethod
-    def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]: ...
+    def records(self, timeout_ms: float | None = None) -> Iterator[ConsumerRecord[K, V]]:
+        """Iterate over the records until the consumer is stopped or closed.
+
+        Args:
+            timeout_ms: End the iteration when no record arrives for this many milliseconds.
+
+        Returns:
+            An iterator of records.
+
+        Raises:
+            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
+        """
 
     @abstractmethod
-    def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]: ...
+    def batches(self, timeout_ms: float | None = None) -> Iterator[FetchedBatch[K, V]]:
+        """Iterate over batches of records until the consumer is stopped or closed.
+
+        Args:
+            timeout_ms: End the iteration when no batch arrives for this many milliseconds.
+
+        Returns:
+            An iterator of batches.
+
+        Raises:
+            WaitTimeout: `timeout_ms` is None and no batch arrived within `read_timeout`.
+        """
 
     @abstractmethod
-    def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None: ...
+    def next_batch(self, timeout_ms: float | None = None) -> FetchedBatch[K, V] | None:
+        """Wait for the next batch of records.
+
+        Args:
+            timeout_ms: How long to wait, in milliseconds.
+
+        Returns:
+            The batch, or None if `timeout_ms` expired or the consumer was stopped.
+
+        Raises:
+            WaitTimeout: `timeout_ms` is None and no batch arrived within `read_timeout`.
+        """
 
 
 class BlockingShareConsumer(ABC, Generic[K, V]):
-    """`ShareConsumer`, whose calls block. Its reads end as those of `BlockingConsumer` do."""
+    """The type of the SDK's `ShareConsumer` in a synchronous test.
+
+    The methods have the same parameters, results and exceptions as those of `ShareConsumer`, but
+    they block instead of being awaited. Iterate with `for` instead of `async for`.
+
+    Attributes:
+        read_timeout: How long a read without `timeout_ms` waits for each record before it raises
+            WaitTimeout. None selects the test kit's timeout.
+        assignment: The partitions that are currently assigned to the consumer.
+        failure: The error that permanently stopped the consumer, or None.
+        problem: A description of why the consumer cannot get records at the moment, or None.
+    """
 
     read_timeout: Duration | None
     assignment: list[TopicPartition]
@@ -173,16 +296,45 @@ class BlockingShareConsumer(ABC, Generic[K, V]):
     def __iter__(self) -> Iterator[ShareRecord[K, V]]: ...
 
     @abstractmethod
-    def records(self, timeout_ms: float | None = None) -> Iterator[ShareRecord[K, V]]: ...
+    def records(self, timeout_ms: float | None = None) -> Iterator[ShareRecord[K, V]]:
+        """Iterate over the records until the consumer is stopped or closed.
+
+        If you leave the loop early, the current record is not accepted.
+
+        Args:
+            timeout_ms: End the iteration when no record arrives for this many milliseconds.
+
+        Returns:
+            An iterator of records.
+
+        Raises:
+            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
+        """
 
     @abstractmethod
     def next_batch(
         self, timeout_ms: float | None = None, *, max_records: int | None = None
-    ) -> list[ShareRecord[K, V]]: ...
+    ) -> list[ShareRecord[K, V]]:
+        """Wait for records, which the caller must then accept, release or reject.
+
+        Args:
+            timeout_ms: How long to wait, in milliseconds.
+            max_records: The maximum number of records to return.
+
+        Returns:
+            The records, or an empty list if `timeout_ms` expired or the consumer was stopped.
+
+        Raises:
+            WaitTimeout: `timeout_ms` is None and no record arrived within `read_timeout`.
+        """
 
 
 class BlockingAdmin:
-    """`Admin`, whose calls block."""
+    """The type of the SDK's `Admin` in a synchronous test.
+
+    The methods have the same parameters, results and exceptions as those of `Admin`, but they block
+    instead of being awaited.
+    """
 
     start = _blocking(Admin.start)
     close = _blocking(Admin.close)

@@ -1,4 +1,6 @@
-"""The SDK's clients on an event loop of their own, for plain and async tests alike."""
+"""Runs the SDK's clients on a background event loop, so that synchronous and async tests can use
+them.
+"""
 
 from __future__ import annotations
 
@@ -30,22 +32,27 @@ Blocking = TypeVar("Blocking")
 Client = TypeVar("Client")
 
 _READS: Final = ("__aiter__", "records", "batches", "next_batch")
-"""The methods of a consumer that wait for ever unless they are given `timeout_ms`."""
+"""The consumer methods that wait indefinitely unless they are called with `timeout_ms`."""
 _RETRY_S: Final = 15
-"""A request without an answer takes as long as the kit's default timeout, and is tried again."""
-__tracebackhide__ = True  # for pytest
+"""Extra time for one retry. An unanswered request fails only after the test kit's default timeout.
+"""
+__tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
 
 class ClientProxy:
-    """Has the methods and attributes of a client that lives on `loop`, in another thread.
+    """A proxy for the methods and attributes of a client that runs on `loop` in another thread.
 
-    Where an event loop runs, it is used like the client. Elsewhere `await` and `async` are left
-    out: calls block and return their result, and `for` and `with` work. `reader` is the proxy of
-    the consumer whose `read_timeout` bounds each step, if the target is an endless iterator.
+    Inside an event loop, the proxy is used exactly like the client. Outside of one, calls block and
+    return their result, and `for` and `with` replace `async for` and `async with`.
+
+    If `target` is an endless iterator over a consumer, `reader` is that consumer's proxy. Its
+    `read_timeout` then limits each step of the iteration.
     """
 
     read_timeout: Duration | None = None
-    """How long a consumer's read without `timeout_ms` waits; None is the kit's timeout."""
+    """How long a consumer's read waits if it has no `timeout_ms`. None selects the test kit's
+    timeout.
+    """
 
     def __init__(self, target: Any, loop: ClientLoop, reader: ClientProxy | None = None) -> None:
         self._target = target
@@ -101,7 +108,8 @@ class ClientProxy:
         async def finish() -> Any:
             return self._wrap(await _read(lambda: result, reader))
 
-        if self._loop.is_current:  # a hook of the client, which would wait for itself
+        # The caller is a client callback, and waiting for the loop would deadlock.
+        if self._loop.is_current:
             return function()
         result = self._wait(call)
         if not inspect.isawaitable(result):
@@ -113,7 +121,7 @@ class ClientProxy:
         try:
             return result_of(future)
         finally:
-            future.cancel()  # if Ctrl-C or a test's timeout has ended the wait
+            future.cancel()  # This matters if Ctrl-C or a test timeout interrupted the wait.
 
     def _wrap(self, value: Any, reader: ClientProxy | None = None) -> Any:
         needs_loop = isinstance(value, AsyncIterator) or hasattr(value, "__aenter__")
@@ -121,7 +129,7 @@ class ClientProxy:
 
 
 class _Pending:
-    """A call that is under way, whether it is awaited or not."""
+    """An awaitable for a call that has already started and runs even if it is never awaited."""
 
     def __init__(self, future: Future[Any]) -> None:
         self._future = future
@@ -136,7 +144,7 @@ class _Pending:
 
 
 async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None) -> Any:
-    """The result; with a `reader`, WaitTimeout if it does not come in time."""
+    """Await `begin()`. If `reader` is given, raise WaitTimeout when its `read_timeout` expires."""
     if reader is None:
         return await begin()
     limit_s = timeout_s(reader.read_timeout)
@@ -153,7 +161,7 @@ async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None)
 
 
 def _standstill(consumer: Any) -> str:
-    """What a consumer that has returned no record was waiting for."""
+    """Describe the state of a consumer that received no record, for the message of WaitTimeout."""
     settings = consumer._settings
     if hasattr(consumer, "release"):
         return _queue_standstill(consumer)
@@ -185,8 +193,11 @@ def _queue_standstill(consumer: Any) -> str:
 
 
 class Connection(Generic[Blocking, Client]):
-    """What `connect` returns. Both `with` and `async with` give the same proxy, and differ in its
-    type: the client's methods without `await`, or the client's own."""
+    """The context manager that `connect` returns.
+
+    `with` and `async with` yield the same proxy, and differ only in its static type. `with` gives
+    the blocking type, such as `BlockingProducer`, and `async with` gives the SDK's own type.
+    """
 
     def __init__(self, create: Callable[[], Client]) -> None:
         self._create = create
@@ -258,9 +269,25 @@ def connect(
     client: Callable[..., Any], /, *arguments: Any, **options: Any
 ) -> Connection[Any, Any]: ...
 def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> Connection[Any, Any]:
-    """Open an SDK client in a thread: `with connect(Producer, kafka.bootstrap) as producer`.
+    """Open one of the SDK's clients for use in a synchronous or async test.
 
-    A consumer's read without `timeout_ms` raises WaitTimeout after the kit's timeout.
+        with connect(Producer, kafka.bootstrap) as producer:
+            producer.send("orders", b"1")
+
+    The client runs on an event loop in a background thread. In synchronous code, its methods block
+    and need no `await`. A consumer's read without `timeout_ms` raises WaitTimeout after the test
+    kit's timeout. Set the consumer's `read_timeout` attribute to change that limit.
+
+    Args:
+        client: The client class: `Producer`, `Consumer`, `ShareConsumer` or `Admin`.
+        *arguments: Positional arguments for the class, starting with the bootstrap servers.
+        **options: Keyword arguments for the class. Type checkers infer the key and value types from
+            `key_serializer` and `value_serializer`, or from `key_deserializer` and
+            `value_deserializer`.
+
+    Returns:
+        A context manager for `with` or `async with`. It starts the client on entry and closes it on
+        exit. Errors from creating or starting the client are raised on entry.
     """
     return Connection(partial(client, *arguments, **options))
 
@@ -268,7 +295,11 @@ def connect(client: Callable[..., Any], /, *arguments: Any, **options: Any) -> C
 def connect_fixture(
     kind: str, bootstrap: str, topics: Sequence[str], options: Mapping[str, Any]
 ) -> Connection[Any, Any]:
-    """The SDK's class `kind`, whose calls raise its own errors soon after the kit's timeout."""
+    """Create the client of a pytest fixture. `kind` is the name of the SDK class.
+
+    The client's timeouts are set so that a call raises the SDK's error shortly after the test kit's
+    timeout.
+    """
     client = getattr(real_import(f"minikafka_client.{kind.lower()}"), kind)
     limit = "delivery_timeout_ms" if kind == "Producer" else "api_timeout_ms"
     own = {"client_id": f"kafka_{kind.lower()}", limit: 1000 * (timeout_s(None) + _RETRY_S)}

@@ -1,4 +1,4 @@
-"""`Cluster`: real brokers for a test, each a process of its own."""
+"""The `Cluster` class, which runs real brokers for a test, each in a separate process."""
 
 from __future__ import annotations
 
@@ -45,21 +45,64 @@ if TYPE_CHECKING:
 
 
 class Cluster:
-    """A cluster on the loopback interface, started by `with`, `async with` or `start()`.
+    """A Kafka cluster for tests that listens on the loopback interface.
 
-    Nodes are numbered from `first_node_id`, by default 1. Methods block and may be called from any
-    thread; `aio` has them as coroutines. They raise ValueError for wrong arguments, and
-    ClusterError if a node that they need stays unavailable for 30 seconds.
+    Start the cluster with `with`, `async with` or `start()`. The methods block and can be called
+    from any thread. Async tests should use the coroutine versions in `aio`.
+
+    Any method raises ClusterError if the cluster is closed, or if a node that the method needs
+    stays unavailable for 30 seconds (or for the test kit's timeout, if that is longer).
+
+    A duration is a number of seconds, a `timedelta`, or a string such as "250ms", "1h30m" or "7d".
+    The test kit's timeout is 30 seconds, unless `--minikafka-timeout`, the ini option
+    `minikafka_timeout` or the variable `MINIKAFKA_TEST_TIMEOUT` sets another value.
+
+    Args:
+        brokers: The number of brokers, from 1 to 32. The first node is also the controller. With
+            three or more brokers, the first three nodes are controllers.
+        config: Settings for all brokers, such as `{"num.partitions": 4}`. An unknown key makes
+            `start` fail.
+        broker_config: Settings for individual brokers by node id, such as
+            `{1: {"broker.rack": "a"}}`. They override `config`.
+        features: Finalized feature levels (KIP-584), such as `{"transaction.version": 1}`. The
+            default is the newest level of each feature.
+        api_versions: The highest version that the brokers advertise for an API, such as
+            `{"Produce": 7}`. None as a version hides the API.
+        topics: Topics that exist at startup and after each reset. Pass a list of names, or a dict
+            that maps each name to a partition count or to keyword arguments of `create_topic`.
+        port: The client port of the first node. The other nodes use the following ports. With 0,
+            the operating system chooses free ports.
+        first_node_id: The id of the first node, by default 1. The other nodes get the following
+            ids.
+        advertised_host: The host name in `bootstrap` and in metadata responses. It must resolve to
+            127.0.0.1 for the clients.
+        fsync: Whether the brokers flush to disk as they do in production.
+        security: How the client listener is secured: "tls", "mtls", "plain", "scram-sha-256",
+            "scram-sha-512" (or "scram") or "oauthbearer". For more control, pass a dict with that
+            string as "kind" and any of these keys: "tls" (False for SASL without encryption),
+            "users" (a list of names, or passwords by name) and "rights" (ACLs by user, such as
+            `{"shop": ["read,write topic orders"]}`).
+        launcher: A `Launcher` to share with other clusters, which makes them start faster. The
+            caller must close it.
+
+    Attributes:
+        aio: The same methods as coroutines.
+        bootstrap: The value for `bootstrap.servers`. This attribute and the following ones exist
+            once the cluster has started.
+        addresses: The `host:port` of each node's client listener, by node id.
+        metrics_addresses: The `host:port` of /metrics, /livez and /readyz, by node id. Only nodes
+            that set `minikafka.metrics.port` are included.
+        pids: The process ids of the nodes that are up, by node id.
+        faults: The methods that inject faults, such as `faults.kill(1)`.
+
+    Raises:
+        ValueError: An argument is invalid.
     """
 
     bootstrap: str
-    """The value for `bootstrap.servers`."""
     addresses: dict[int, str]
-    """`host:port` by node."""
     metrics_addresses: dict[int, str]
-    """`host:port` of /metrics, /livez and /readyz, by node with `minikafka.metrics.port`."""
     pids: Mapping[int, int]
-    """Process ids of the nodes that are up."""
     faults: Faults
 
     def __init__(
@@ -78,13 +121,6 @@ class Cluster:
         security: Security | None = None,
         launcher: Launcher | None = None,
     ) -> None:
-        """`config` has the settings of all brokers, `broker_config` those of single ones by node
-        id, `features` finalized levels (KIP-584), `api_versions` the highest version to advertise
-        by API. `topics` exist at the start and after each reset. `port` is the first node's, 0 for
-        free ones. `advertised_host` must lead clients to 127.0.0.1. With `fsync` the brokers flush
-        as in production. `security` is "tls", "mtls", "plain", "scram" or "oauthbearer", or a dict
-        with users and rights too. Clusters that share a `launcher` start faster.
-        """
         self.options = ClusterOptions(
             configs=node_configs(brokers, first_node_id, config, broker_config),
             features=dict(features or {}),
@@ -100,8 +136,17 @@ class Cluster:
         self.aio = AsyncCluster(self)
 
     def start(self) -> Self:
-        """Start the nodes, and return when all of them serve. They run until `close`, or until
-        this process ends.
+        """Start the nodes and wait until all of them accept requests.
+
+        The nodes run until `close` is called or this process exits.
+
+        Returns:
+            This cluster.
+
+        Raises:
+            ValueError: A broker setting, feature level, API version or topic is invalid.
+            ClusterError: The cluster is already running, a port is in use, a node failed to start,
+                or the platform is Windows.
         """
         if self._resources is not None:
             raise ClusterError("the cluster is running already")
@@ -131,7 +176,7 @@ class Cluster:
         return self
 
     def close(self) -> None:
-        """Kill the nodes and remove their files. Idempotent."""
+        """Kill the nodes and remove their files. Calling this method again has no effect."""
         resources, self._resources = self._resources, None
         if resources is not None:
             resources.close()
@@ -147,13 +192,26 @@ class Cluster:
         return await in_thread(self.start)
 
     async def __aexit__(self, *error: object) -> None:
-        self.__exit__(*error)  # takes milliseconds, and a cancelled task must not skip it
+        self.__exit__(*error)  # Closing takes only milliseconds, and cancellation must not skip it.
 
     def client_settings(
         self, client: str, user: str = ADMIN, *, password: str | None = None
     ) -> dict[str, Any]:
-        """What "confluent-kafka", "aiokafka", "kafka-python" or "java" needs to connect as a user
-        of `security`; for "sdk", all but the address.
+        """Return the settings that a client library needs to connect to this cluster.
+
+        Args:
+            client: The library: "confluent-kafka" (or "librdkafka"), "aiokafka", "kafka-python",
+                "java", or "sdk" for minikafka's own client.
+            user: The user to authenticate as. It is ignored if the cluster has no `security`. The
+                default is the super user "admin".
+            password: A password to use instead of the user's initial one.
+
+        Returns:
+            The settings under the library's own names. They include the bootstrap servers, except
+            for "sdk", which takes them as a positional argument.
+
+        Raises:
+            ValueError: The library or the user is unknown.
         """
         make = real_import("minikafka.testing.security.client_settings").client_settings
         return dict(make(client, self.bootstrap, self.keys, user, password))
@@ -168,10 +226,23 @@ class Cluster:
         replication_factor: int = -1,
         config: Mapping[str, object] | None = None,
     ) -> str:
-        """Create a topic, and return its name once every broker serves it. -1 is the default.
+        """Create a topic and wait until every broker serves it.
 
-        A topic of that name to which nothing was written is replaced: a client that lives on may
-        have had it created automatically.
+        If the topic already exists but has never contained a record, it is replaced. This matters
+        because a client from an earlier test may have caused the topic to be created automatically.
+
+        Args:
+            name: The name of the topic.
+            partitions: The number of partitions, or -1 for the brokers' `num.partitions`.
+            replication_factor: The number of replicas, or -1 for the brokers'
+                `default.replication.factor`.
+            config: Topic settings, such as `{"cleanup.policy": "compact"}`.
+
+        Returns:
+            The name of the topic.
+
+        Raises:
+            ValueError: An argument is invalid, or the topic exists and has been written to.
         """
         is_unused = not any(self._nodes.call_all("agent.has_written", name).values())
         arguments = (name, partitions, replication_factor, as_properties(config), is_unused)
@@ -179,48 +250,126 @@ class Cluster:
         return name
 
     def topics(self) -> dict[str, list[PartitionInfo]]:
-        """The partitions of all topics but the internal ones."""
+        """Describe all topics except the internal ones.
+
+        Returns:
+            A dict that maps each topic name to the leader, leader epoch, replicas and ISR of its
+            partitions, in partition order.
+        """
         topics = self._nodes.view().topics
         return {name: topics[name] for name in sorted(topics) if name not in INTERNAL_TOPICS}
 
     def records(
         self, topic: str, partition: int | None = None, *, committed: bool = True
     ) -> list[Record]:
-        """What a consumer would read from the beginning, by partition and offset. Records of open
-        and aborted transactions are included only with `committed=False`.
+        """Return the records that a consumer would read from the beginning of a topic.
+
+        Args:
+            topic: The topic to read.
+            partition: The partition to read, or None for all partitions.
+            committed: Whether to read with isolation level `read_committed`. Pass False to include
+                the records of open and aborted transactions.
+
+        Returns:
+            The records, ordered by partition and then by offset.
+
+        Raises:
+            ValueError: The topic or partition does not exist.
         """
         return retry(lambda: self._inspector.records(topic, partition, committed=committed))
 
     def group(self, group: str) -> Group:
-        """The state, members and committed offsets of a group."""
+        """Describe a classic, consumer, share or streams group.
+
+        Args:
+            group: The group id.
+
+        Returns:
+            The group's state, generation, members and committed offsets. The state is "Dead" if the
+            group does not exist.
+        """
         return retry(lambda: self._inspector.group(group))
 
     def clients(self) -> list[str]:
-        """The ids of the clients that are connected."""
+        """List the clients that are connected to any broker.
+
+        Returns:
+            The client ids, sorted and without duplicates.
+        """
         return sorted(set().union(*self._nodes.call_all("network.client_ids").values()))
 
     def leader(self, topic: str, partition: int = 0) -> int:
-        """The node that leads a partition; waits for the election if the leader is down."""
+        """Find the leader of a partition. If the leader is down, wait until a new one is elected.
+
+        Args:
+            topic: The name of the topic.
+            partition: The partition index.
+
+        Returns:
+            The node id of the leader.
+
+        Raises:
+            ValueError: The topic or partition does not exist.
+            ClusterError: No running node became the leader in time.
+        """
         return self._inspector.leader(topic, partition)
 
     def coordinator(self, group: str | None = None, *, transactional_id: str | None = None) -> int:
-        """The node that coordinates a group or a transactional id."""
+        """Find the coordinator of a group or of a transactional id.
+
+        The coordinator's internal topic is created if it does not exist yet.
+
+        Args:
+            group: The group id.
+            transactional_id: The transactional id, as an alternative to `group`.
+
+        Returns:
+            The node id of the coordinator.
+
+        Raises:
+            ValueError: Both arguments or neither of them were given.
+            ClusterError: No running node became the coordinator in time.
+        """
         return self.leader(*self._inspector.coordinator_partition(group, transactional_id))
 
     def controller(self) -> int:
-        """The node that is the active controller."""
+        """Find the active controller. If there is none, wait until one is elected.
+
+        Returns:
+            The node id of the active controller.
+
+        Raises:
+            ClusterError: No controller was elected in time.
+        """
         return retry(self._nodes.controller)
 
     def events(self) -> list[Event]:
-        """What has happened since the last reset, oldest first."""
+        """Read the cluster's event log, which includes faults, elections, rebalances and errors.
+
+        Returns:
+            The events since the start or the last reset, oldest first.
+        """
         return self._nodes.events.read()
 
-    # -- waiting: all raise WaitTimeout, an AssertionError, by default after 30 s -----------------
+    # -- waiting and assertions -------------------------------------------------------------------
 
     def wait_for_records(
         self, topic: str, count: int = 1, *, timeout: Duration | None = None
     ) -> list[Record]:
-        """Wait until the topic exists and has at least `count` records; returns all of them."""
+        """Wait until a topic exists and contains at least `count` committed records.
+
+        Args:
+            topic: The name of the topic.
+            count: The minimum number of records, summed over all partitions.
+            timeout: How long to wait. The default is the test kit's timeout.
+
+        Returns:
+            All committed records of the topic, ordered by partition and then by offset.
+
+        Raises:
+            WaitTimeout: The records did not arrive in time.
+            ValueError: `timeout` is not a valid duration.
+        """
         __tracebackhide__ = True
 
         def attempt() -> list[Record]:
@@ -236,15 +385,43 @@ class Cluster:
     def wait_for_group(
         self, group: str, members: int = 1, *, timeout: Duration | None = None
     ) -> Group:
-        """Wait until the group is stable with so many members, and none can miss a new record."""
+        """Wait until a group is stable and its members have a position in each assigned partition.
+
+        After this call, the members receive every new record, even if they start at the latest
+        offset. The members must keep polling during the wait.
+
+        Args:
+            group: The group id.
+            members: The exact number of members to wait for. With 0, wait until the group has none.
+            timeout: How long to wait. The default is the test kit's timeout.
+
+        Returns:
+            The description of the group.
+
+        Raises:
+            WaitTimeout: The group did not reach this state in time.
+            ValueError: `timeout` is not a valid duration.
+        """
         __tracebackhide__ = True
         return expect(lambda: self._inspector.require_stable(group, members), timeout)
 
     def wait_until_consumed(
         self, group: str, topic: str | None = None, *, timeout: Duration | None = None
     ) -> None:
-        """Wait until the group has committed every record of `topic`, or of all its topics; a
-        share group, until each is accepted, rejected or given up.
+        """Wait until a group has committed the offset of every record.
+
+        For a share group, wait until every record has been accepted or rejected, or has reached the
+        delivery limit.
+
+        Args:
+            group: The group id.
+            topic: The topic to check. By default, all topics for which the group has assignments or
+                offsets are checked.
+            timeout: How long to wait. The default is the test kit's timeout.
+
+        Raises:
+            WaitTimeout: A record was still not consumed when the timeout expired.
+            ValueError: `timeout` is not a valid duration.
         """
         __tracebackhide__ = True
         expect(lambda: self._inspector.require_consumed(group, topic), timeout)
@@ -257,9 +434,22 @@ class Cluster:
         ordered: bool = True,
         timeout: Duration | None = None,
     ) -> None:
-        """Wait for so many records, then assert that the topic has exactly these values.
+        """Assert that the committed records of a topic have exactly the given values.
 
-        With no values it does not wait, and the topic need not exist.
+        The method first waits until the topic has as many records as there are values. If `values`
+        is empty, it checks only once, and the topic does not have to exist.
+
+        Args:
+            topic: The name of the topic.
+            values: The expected values. Strings are encoded as UTF-8, and None matches a tombstone.
+            ordered: Whether the order must match too. Records are ordered by partition and then by
+                offset.
+            timeout: How long to wait for the records. The default is the test kit's timeout.
+
+        Raises:
+            WaitTimeout: The topic had too few records when the timeout expired.
+            AssertionError: The values differ.
+            ValueError: `timeout` is not a valid duration.
         """
         __tracebackhide__ = True
         wanted = [value.encode() if isinstance(value, str) else value for value in values]
@@ -274,7 +464,18 @@ class Cluster:
     def assert_no_records(
         self, topic: str, *, during: Duration = "1s", committed: bool = True
     ) -> None:
-        """Watch a topic, which need not exist, for so long; fail as soon as it has a record."""
+        """Assert that a topic stays empty for a period of real time.
+
+        Args:
+            topic: The name of the topic, which does not have to exist.
+            during: How long to watch the topic.
+            committed: Whether to count only committed records. Pass False to count the records of
+                open and aborted transactions too.
+
+        Raises:
+            AssertionError: The topic has a record. The error is raised as soon as one is found.
+            ValueError: `during` is not a valid duration.
+        """
         __tracebackhide__ = True
 
         def check() -> None:
@@ -288,20 +489,38 @@ class Cluster:
     # -- time and state ---------------------------------------------------------------------------
 
     def advance(self, duration: Duration, *, silent: str | Collection[str] = ()) -> None:
-        """Let time pass for the brokers: retention, compaction, expiry and timeouts happen now.
+        """Move the brokers' clocks forward, and wait until everything that became due has run.
 
-        Group members and transactions time out only if their client has disconnected, or if
-        `silent` has their client id, member id, group instance id or transactional id. The
-        locks of queues that run out meanwhile end, whoever holds them.
+        This triggers retention, compaction, and the expiry of offsets, producers and transactional
+        ids. Group members and transactions time out only if their client has disconnected or is
+        listed in `silent`. Record locks of share groups expire regardless of which client holds
+        them. The clocks of clients, elections and replication do not move.
+
+        Args:
+            duration: How far to move the clocks.
+            silent: One or more clients that should time out although they are connected. Each is
+                given by its client id, member id, group instance id or transactional id.
+
+        Raises:
+            ValueError: `duration` is invalid, or a name in `silent` matches no group member or
+                transactional producer.
         """
         by_ms = round(seconds(duration) * 1000)
         self._nodes.events.add("time", f"advance by {duration}")
         self._time_machine.advance(by_ms, _as_collection(silent))
 
     def snapshot(self) -> Snapshot:
-        """Save topics, records, the progress of groups, dynamic configs and the time.
+        """Save the state of the cluster, so that `restore` can return to it.
 
-        Raises ClusterError while a transaction is open or a fault harms a node.
+        The snapshot contains topics, records, committed offsets, the progress of share groups,
+        dynamic configs, quotas, credentials, delegation tokens, ACLs, feature levels and the
+        brokers' time.
+
+        Returns:
+            A snapshot that is valid for this cluster until the cluster is closed.
+
+        Raises:
+            ClusterError: A transaction is open, or an active fault impairs a node.
         """
         if self._active_faults.harms_nodes:
             raise ClusterError("a snapshot needs all nodes: end the faults first")
@@ -310,11 +529,24 @@ class Cluster:
     def restore(
         self, snapshot: Snapshot, *, keep: str | Collection[str] = (), spare_producers: bool = False
     ) -> list[str]:
-        """End all faults and go back to a snapshot; returns the client ids that were disconnected.
+        """End all faults and return the cluster to the state of a snapshot.
 
-        Clients whose ids are in `keep` stay connected and in their groups, and topics that they
-        are reading are emptied instead of deleted. With `spare_producers`, the idle producers of
-        a single broker are among the ids but stay connected, and do not ask for their topics again.
+        The brokers abort open transactions, remove group members and disconnect clients. No node is
+        restarted.
+
+        Args:
+            snapshot: The result of an earlier call of `snapshot`.
+            keep: The ids of one or more clients that stay connected and remain in their groups.
+                Topics that these clients read are emptied instead of deleted.
+            spare_producers: Whether idle producers stay connected, so that they do not recreate
+                their topics by requesting metadata. This works only in a cluster of one broker.
+
+        Returns:
+            The sorted ids of the clients that were connected and are not in `keep`. Producers that
+            stayed connected because of `spare_producers` are included.
+
+        Raises:
+            ValueError: The snapshot belongs to another cluster.
         """
         if os.path.dirname(snapshot.directory) != self._nodes.directory:
             raise ValueError("this is a snapshot of another cluster")
@@ -324,12 +556,31 @@ class Cluster:
     def reset(
         self, *, keep: str | Collection[str] = (), spare_producers: bool = False
     ) -> list[str]:
-        """Go back to the start, with no topics but `topics`, as `restore` does to a snapshot."""
+        """End all faults and return the cluster to its initial state.
+
+        Afterwards only the topics from the constructor's `topics` argument exist. In all other
+        respects this method works like `restore`.
+
+        Args:
+            keep: The ids of one or more clients that stay connected and remain in their groups.
+                Topics that these clients read are emptied instead of deleted.
+            spare_producers: Whether idle producers stay connected, so that they do not recreate
+                their topics by requesting metadata. This works only in a cluster of one broker.
+
+        Returns:
+            The sorted ids of the clients that were connected and are not in `keep`.
+        """
         return self.restore(self._initial, keep=keep, spare_producers=spare_producers)
 
 
 class AsyncCluster:
-    """The methods of `Cluster` as coroutines, during which the caller's event loop goes on."""
+    """The methods of `Cluster` as coroutines, available as `cluster.aio`.
+
+    Each call runs in a worker thread, so it does not block the caller's event loop.
+
+    Args:
+        cluster: The cluster to wrap.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.blocking = cluster
@@ -369,7 +620,10 @@ def _launch(
     launcher: Launcher | None,
     resources: ExitStack,
 ) -> tuple[Nodes, Keys | None]:
-    """Nodes that serve, and their keys; `resources` ends them."""
+    """Start the nodes and wait until they serve requests. Closing `resources` kills them.
+
+    Return the nodes and, for a secured cluster, its keys.
+    """
     if launcher is None:
         launcher = Launcher()
         resources.callback(launcher.close)
@@ -380,7 +634,8 @@ def _launch(
     events = EventLog(directory)
     resources.callback(events.close)
     keys: Keys | None = None
-    if options.security is not None:  # other clusters do not pay for the imports
+    # Imported late, so that clusters without security start faster.
+    if options.security is not None:
         new_keys = real_import("minikafka.testing.security.keys").Keys
         keys = new_keys(options.security, directory, options.advertised_host)
     specs = {
@@ -408,7 +663,7 @@ def _launch(
 
 
 def _remove(launcher: Launcher, directory: str) -> None:
-    with suppress(ClusterError):  # the files of a fork server that is gone are removed by the next
+    with suppress(ClusterError):  # If the fork server has died, the next one removes its files.
         launcher.call("remove", directory)
 
 

@@ -1,5 +1,4 @@
-"""What holds for all clusters and clients of this process: set by pytest's flags, or by variables
-of the environment."""
+"""Process-wide defaults of the test kit, set by pytest options or environment variables."""
 
 from __future__ import annotations
 
@@ -8,7 +7,12 @@ from typing import Final
 
 
 class Defaults:
-    """`timeout` is a duration's text, empty unless given. `whole_log` is for clusters to come."""
+    """The defaults for all clusters and clients of this process.
+
+    Attributes:
+        timeout: The configured timeout as a duration string, or "" if none is configured.
+        whole_log: Whether clusters that start from now on record every broker log line as an event.
+    """
 
     def __init__(self) -> None:
         self.timeout = os.environ.get("MINIKAFKA_TEST_TIMEOUT", "")

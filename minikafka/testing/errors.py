@@ -1,13 +1,21 @@
-"""The errors of the test kit. Wrong arguments raise ValueError or TypeError."""
+"""The exceptions of the test kit. Invalid arguments raise ValueError or TypeError instead."""
 
 
 class ClusterError(Exception):
-    """The test cluster cannot start, or cannot do what was asked."""
+    """The test cluster failed to start or could not carry out an operation."""
 
 
 class NotReadyError(ClusterError):
-    """A node cannot do it yet: it is starting, loading, or no longer the leader."""
+    """A node cannot handle a command yet, because it is starting, loading state or no longer the
+    leader.
+
+    The test kit retries commands that raise this error.
+    """
 
 
 class WaitTimeout(AssertionError):
-    """What a test waited for has not happened in time; the message says what is missing."""
+    """The condition that a test waited for was not met before the timeout.
+
+    The message describes what was still missing. This is an AssertionError, so test runners report
+    it as a failure.
+    """

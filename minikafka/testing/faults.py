@@ -1,4 +1,4 @@
-"""Everything that a test can do to a cluster: `kafka.faults`."""
+"""Fault injection for test clusters, available as `kafka.faults`."""
 
 from __future__ import annotations
 
@@ -20,10 +20,14 @@ from minikafka.testing.timing import Duration, retry, seconds
 
 
 class Connections(TypedDict, total=False):
-    """Selects connections of a node; all of them by default.
+    """Keyword arguments that select the connections of a network fault. By default all are
+    selected.
 
-    `peers`: other nodes' ids and "clients". `client`: only this client id. `direction`: only what
-    the node receives ("in") or sends ("out").
+    Attributes:
+        peers: The other end of the connections: a node id, "clients", or a list of these.
+        client: Select only the connections of this client id.
+        direction: "in" for the data that the node receives, "out" for the data that it sends, or
+            "both".
     """
 
     peers: Peer | Sequence[Peer]
@@ -32,9 +36,17 @@ class Connections(TypedDict, total=False):
 
 
 class Requests(TypedDict, total=False):
-    """Selects requests of clients; all of an API by default.
+    """Keyword arguments that select the client requests of a fault.
 
-    Of those that match, on all nodes together, the first `skip` are spared and `count` are hit.
+    By default all requests of the API are selected. Requests between brokers are never selected.
+
+    Attributes:
+        client: Select only requests with this client id.
+        topic: Select only requests for this topic.
+        partition: Select only requests for this partition index.
+        node: Select only requests to this node.
+        count: The number of matching requests to affect, summed over all nodes.
+        skip: The number of matching requests to let through before the fault applies.
     """
 
     client: str
@@ -46,9 +58,13 @@ class Requests(TypedDict, total=False):
 
 
 class Faults:
-    """Each method begins a fault and returns it. Where `node` is optional, None means all nodes.
+    """The methods that inject faults into a cluster, available as `cluster.faults`.
 
-    All raise ValueError for a node, API, error code, member or producer that does not exist.
+    Each method starts a fault and returns it as a `Fault`. The fault lasts until its `with` block
+    exits, `end()` is called, or the cluster is reset. Faults can overlap.
+
+    Do not create instances yourself. The constructor's arguments `nodes`, `active`, `inspector` and
+    `access` are internal parts of the cluster.
     """
 
     def __init__(
@@ -61,18 +77,44 @@ class Faults:
         self._numbers = itertools.count()
 
     def end_all(self) -> None:
-        """End all faults, and wait until all replicas are in sync. Moved leaders stay."""
+        """End all faults and wait until all replicas are in sync.
+
+        Leaders and coordinators that were moved are not moved back.
+
+        Raises:
+            ClusterError: The cluster did not recover in time.
+        """
         if self._active.end_all():
             self._nodes.settle()
 
     # -- processes --------------------------------------------------------------------------------
 
     def kill(self, node: int) -> Fault:
-        """SIGKILL. When the fault ends, the node starts again with its data and its port."""
+        """Kill a node's process with SIGKILL.
+
+        Args:
+            node: The node id.
+
+        Returns:
+            The fault. When it ends, the node restarts with the same data and port.
+
+        Raises:
+            ValueError: The node does not exist.
+        """
         return self._active.begin(f"kill node {node}", Outage(self._nodes.require(node)))
 
     def stop(self, node: int) -> Fault:
-        """A controlled shutdown, which moves the leaderships away first. Ends like `kill`."""
+        """Shut a node down gracefully, which first moves its partition leaderships to other nodes.
+
+        Args:
+            node: The node id.
+
+        Returns:
+            The fault. When it ends, the node restarts with the same data and port.
+
+        Raises:
+            ValueError: The node does not exist.
+        """
 
         def shut_down() -> None:
             if node in self._nodes.running:
@@ -82,12 +124,37 @@ class Faults:
         return self._active.begin(f"stop node {node}", outage, first=shut_down)
 
     def pause(self, node: int) -> Fault:
-        """SIGSTOP: connections stay open and nothing is answered, as in a long GC pause."""
+        """Freeze a node's process with SIGSTOP, like a long garbage collection pause.
+
+        The node's connections stay open, but it does not respond.
+
+        Args:
+            node: The node id.
+
+        Returns:
+            The fault. When it ends, the process resumes.
+
+        Raises:
+            ValueError: The node does not exist.
+        """
         outage = Outage(self._nodes.require(node), is_pause=True)
         return self._active.begin(f"pause node {node}", outage)
 
     def restart(self, node: int) -> Fault:
-        """Stop the node unless it is down, start it, and wait until it is back."""
+        """Restart a node and wait until it serves requests again.
+
+        A running node is shut down gracefully first. If `kill` or `stop` is keeping the node down,
+        that fault ends.
+
+        Args:
+            node: The node id.
+
+        Returns:
+            A fault that has no lasting effect and does not need to be ended.
+
+        Raises:
+            ValueError: The node does not exist.
+        """
         if not self._active.end_outages(node):
             self.stop(node).end()
         return self._active.begin(f"node {node} was restarted")
@@ -95,7 +162,22 @@ class Faults:
     # -- the network ------------------------------------------------------------------------------
 
     def cut(self, node: int | None = None, **which: Unpack[Connections]) -> Fault:
-        """Nothing gets through and nobody is told. What was sent arrives when the fault ends."""
+        """Simulate a network partition: stop all traffic on a node's connections without closing
+        them.
+
+        Args:
+            node: The node id, or None for all nodes.
+            **which: Selects the connections. `peers` is a node id, "clients" or a list of these,
+                `client` is a client id, and `direction` is "in", "out" or "both" as seen from the
+                node.
+
+        Returns:
+            The fault. When it ends, the data that was sent in the meantime is delivered.
+
+        Raises:
+            ValueError: A node does not exist, or `direction` is invalid.
+            TypeError: A selector is unknown or has the wrong type.
+        """
         links = _links(self._nodes, node, which, is_cut=True)
         return self._active.begin(_text("cut", node=node, **which), *links)
 
@@ -107,7 +189,24 @@ class Faults:
         bytes_per_second: float | None = None,
         **which: Unpack[Connections],
     ) -> Fault:
-        """Add latency and limit the bandwidth, for each connection and direction."""
+        """Add latency to a node's connections, limit their bandwidth, or both.
+
+        Args:
+            node: The node id, or None for all nodes.
+            latency: The delay to add in each direction, as seconds, a `timedelta` or a string such
+                as "50ms".
+            bytes_per_second: The bandwidth of each connection in each direction, or None for no
+                limit.
+            **which: Selects the connections by `peers`, `client` and `direction`, as for `cut`.
+
+        Returns:
+            The fault.
+
+        Raises:
+            ValueError: Neither a latency nor a positive bandwidth was given, a node does not exist,
+                or `direction` is invalid.
+            TypeError: A selector is unknown or has the wrong type.
+        """
         rate, latency_s = bytes_per_second, seconds(latency)
         if not (latency_s if rate is None else rate) > 0:
             raise ValueError("slow() needs a latency, or a bytes_per_second above 0")
@@ -118,26 +217,72 @@ class Faults:
         return self._active.begin(text, *links)
 
     def drop_connections(self, node: int | None = None, **which: Unpack[Connections]) -> Fault:
-        """Close the connections once; new ones are accepted."""
+        """Close a node's current connections. The node still accepts new connections.
+
+        Args:
+            node: The node id, or None for all nodes.
+            **which: Selects the connections by `peers`, `client` and `direction`, as for `cut`.
+
+        Returns:
+            A fault that has no lasting effect and does not need to be ended.
+
+        Raises:
+            ValueError: A node does not exist, or `direction` is invalid.
+            TypeError: A selector is unknown or has the wrong type.
+        """
         drop = partial(self._nodes.call_all, "network.drop", _links(self._nodes, node, which))
         return self._active.begin(_text("drop connections", node=node, **which), first=drop)
 
     # -- the disk of the partitions' logs ---------------------------------------------------------
 
     def disk_full(self, node: int | None = None) -> Fault:
-        """Writes fail with ENOSPC: producers get KAFKA_STORAGE_ERROR, consumers go on."""
+        """Make writes to a node's partition logs fail with ENOSPC.
+
+        Producers receive KAFKA_STORAGE_ERROR, and consumers can still read. The metadata log is not
+        affected.
+
+        Args:
+            node: The node id, or None for all nodes.
+
+        Returns:
+            The fault.
+
+        Raises:
+            ValueError: The node does not exist.
+        """
         effect = DiskFault(_chosen(self._nodes, node), errno.ENOSPC)
         return self._active.begin(_text("disk full", node=node), effect)
 
     def disk_slow(self, node: int | None = None, *, latency: Duration) -> Fault:
-        """Every append to a segment blocks the broker for this long."""
+        """Make every append to a node's partition logs block the broker for a while.
+
+        Args:
+            node: The node id, or None for all nodes.
+            latency: How long each append blocks, as seconds, a `timedelta` or a string such as
+                "50ms".
+
+        Returns:
+            The fault.
+
+        Raises:
+            ValueError: The node does not exist, or `latency` is not a valid duration.
+        """
         effect = DiskFault(_chosen(self._nodes, node), latency_s=seconds(latency))
         return self._active.begin(_text("disk slow", node=node, latency=latency), effect)
 
     def disk_failure(self, node: int | None = None) -> Fault:
-        """Reads and writes fail with EIO, and the broker exits at the first, as Kafka's does.
+        """Make reads and writes of a node's partition logs fail with EIO.
 
-        It starts again when the fault ends.
+        As in Apache Kafka, the broker exits at the first such error.
+
+        Args:
+            node: The node id, or None for all nodes.
+
+        Returns:
+            The fault. When it ends, a broker that has exited restarts.
+
+        Raises:
+            ValueError: The node does not exist.
         """
         effect = DiskFault(_chosen(self._nodes, node), errno.EIO)
         return self._active.begin(_text("disk failure", node=node), effect)
@@ -145,26 +290,87 @@ class Faults:
     # -- requests ---------------------------------------------------------------------------------
 
     def error(self, api: str | int, code: str | int, **which: Unpack[Requests]) -> Fault:
-        """Answer with an error code instead of serving. Other topics and partitions of the same
-        request are served.
+        """Make the brokers answer client requests with an error instead of processing them.
+
+        If the fault selects a topic or partition, the rest of the same request is processed
+        normally.
+
+        Args:
+            api: The name of the API, such as "OffsetCommit" or "OFFSET_COMMIT", or its numeric key.
+            code: The name of the error, such as "NOT_COORDINATOR", or its numeric code.
+            **which: Selects requests by `client` (a client id), `topic`, `partition` and `node`. Of
+                the matching requests in the whole cluster, the first `skip` are let through and the
+                next `count` are affected. By default every request of the API is affected.
+
+        Returns:
+            The fault, whose `hits` attribute counts the affected requests.
+
+        Raises:
+            ValueError: The API, error or node does not exist, a selector is out of range, or the
+                API cannot be selected by topic or partition.
+            TypeError: A selector is unknown or has the wrong type.
         """
         error = error_named(code)
         return self._on_requests(error.name, "error", api, which, error_code=error.value)
 
     def delay_response(self, api: str | int, delay: Duration, **which: Unpack[Requests]) -> Fault:
-        """Serve the request, and answer after the delay, or when the fault ends."""
+        """Make the brokers process client requests normally but delay the responses.
+
+        Args:
+            api: The name of the API, such as "Produce", or its numeric key.
+            delay: How long to hold each response, as seconds, a `timedelta` or a string such as
+                "2s".
+            **which: Selects requests by `client`, `topic`, `partition`, `node`, `skip` and `count`,
+                as for `error`.
+
+        Returns:
+            The fault. When it ends, the responses that are still held are sent immediately.
+
+        Raises:
+            ValueError: The API or node does not exist, or `delay` or a selector is invalid.
+            TypeError: A selector is unknown or has the wrong type.
+        """
         return self._on_requests(f"delay of {delay}", "delay", api, which, delay_s=seconds(delay))
 
     def drop_response(
         self, api: str | int, *, disconnect: bool = False, **which: Unpack[Requests]
     ) -> Fault:
-        """Serve the request and never answer. Responses keep their order, so the connection is
-        stuck: it is closed when the fault ends, or at once with `disconnect`.
+        """Make the brokers process client requests normally but never send the responses.
+
+        Responses are sent in request order, so a dropped response blocks all later ones on its
+        connection.
+
+        Args:
+            api: The name of the API, such as "Produce", or its numeric key.
+            disconnect: Whether to close the connection immediately, instead of leaving the client
+                waiting.
+            **which: Selects requests by `client`, `topic`, `partition`, `node`, `skip` and `count`,
+                as for `error`.
+
+        Returns:
+            The fault. When it ends, the blocked connections are closed.
+
+        Raises:
+            ValueError: The API or node does not exist, or a selector is invalid.
+            TypeError: A selector is unknown or has the wrong type.
         """
         return self._on_requests("no response", "disconnect" if disconnect else "drop", api, which)
 
     def observe(self, api: str | int, **which: Unpack[Requests]) -> Fault:
-        """Only count the requests, for `hits` and `wait`."""
+        """Count client requests without affecting them.
+
+        Args:
+            api: The name of the API, such as "Heartbeat", or its numeric key.
+            **which: Selects requests by `client`, `topic`, `partition`, `node`, `skip` and `count`,
+                as for `error`.
+
+        Returns:
+            A fault whose `hits` attribute is the count, and whose `wait` method waits for a count.
+
+        Raises:
+            ValueError: The API or node does not exist, or a selector is invalid.
+            TypeError: A selector is unknown or has the wrong type.
+        """
         return self._on_requests("a counter", "observe", api, which)
 
     def _on_requests(
@@ -182,8 +388,19 @@ class Faults:
     # -- roles ------------------------------------------------------------------------------------
 
     def move_leader(self, topic: str, partition: int = 0, *, to: int | None = None) -> Fault:
-        """Elect the in-sync replica `to`, or the next one. When the fault ends, the former leader
-        is elected again if it is in sync.
+        """Move the leadership of a partition to another in-sync replica.
+
+        Args:
+            topic: The name of the topic.
+            partition: The partition index.
+            to: The node id of the new leader. The default is the first other replica in the ISR.
+
+        Returns:
+            The fault. When it ends, the previous leader is elected again if it is running and in
+            sync.
+
+        Raises:
+            ValueError: The partition does not exist, or there is no suitable in-sync replica.
         """
         nodes, before = self._nodes, self._inspector.leader(topic, partition)
 
@@ -205,14 +422,38 @@ class Faults:
         transactional_id: str | None = None,
         to: int | None = None,
     ) -> Fault:
-        """Move the coordinator of a group or of a transactional id, as `move_leader` does."""
+        """Move the coordinator of a group or of a transactional id to another node.
+
+        Args:
+            group: The group id.
+            transactional_id: The transactional id, as an alternative to `group`.
+            to: The node id of the new coordinator. The default is the first other in-sync replica
+                of the coordinator's partition.
+
+        Returns:
+            The fault. When it ends, the coordinator moves back if its previous node is running and
+            in sync.
+
+        Raises:
+            ValueError: Both or neither of `group` and `transactional_id` were given, or there is no
+                suitable in-sync replica.
+        """
         topic, partition = self._inspector.coordinator_partition(group, transactional_id)
         return self.move_leader(topic, partition, to=to)
 
     def expel(self, group: str, member: str | None = None) -> Fault:
-        """Remove members from a group, as a session timeout does; they may join again.
+        """Remove members from a group as if their sessions had timed out. They can rejoin
+        immediately.
 
-        `member` is a client id, member id or group instance id; None means all members.
+        Args:
+            group: The group id.
+            member: A client id, member id or group instance id, or None for all members.
+
+        Returns:
+            A fault that has no lasting effect and does not need to be ended.
+
+        Raises:
+            ValueError: The group has no matching member.
         """
 
         def attempt() -> None:
@@ -222,7 +463,19 @@ class Faults:
         return self._active.begin(text, first=partial(retry, attempt))
 
     def fence_producer(self, transactional_id: str) -> Fault:
-        """Abort the producer's transaction and fence it for good, as a second instance does."""
+        """Fence a transactional producer as if a second instance with the same id had started.
+
+        The coordinator aborts the producer's open transaction.
+
+        Args:
+            transactional_id: The producer's transactional id.
+
+        Returns:
+            The fault. The producer stays fenced after the fault ends.
+
+        Raises:
+            ValueError: No producer has used this transactional id.
+        """
 
         def attempt() -> None:
             coordinator = self._inspector.coordinator(None, transactional_id)
@@ -234,28 +487,79 @@ class Faults:
     # -- security ---------------------------------------------------------------------------------
 
     def revoke(self, user: str, right: str | None = None) -> Fault:
-        """Take away a right that `security` has given to a user, or all of them."""
+        """Remove ACLs that the cluster's `security` argument granted to a user.
+
+        Args:
+            user: The name of the user.
+            right: The permission to remove, such as "write topic orders", or None for all of the
+                user's permissions.
+
+        Returns:
+            The fault. When it ends, the ACLs are restored.
+
+        Raises:
+            ValueError: `security` has no "rights", the user does not exist, or the user was not
+                granted this permission.
+        """
         begin, undo = self._access.revoked(user, [] if right is None else [right])
         return self._active.begin(f"{user} loses {right or 'all rights'}", undo, first=begin)
 
     def change_password(self, user: str, password: str = "changed") -> Fault:
-        """The former one is refused from the next login on; open connections stay."""
+        """Change a user's PLAIN or SCRAM password, so that new connections with the old one fail.
+
+        Connections that have already authenticated stay open.
+
+        Args:
+            user: The name of the user.
+            password: The new password.
+
+        Returns:
+            The fault. When it ends, the previous password is restored.
+
+        Raises:
+            ValueError: The cluster does not use passwords, the user does not exist, or the password
+                is empty or not printable.
+        """
         begin, undo = self._access.changed_password(user, password)
         return self._active.begin(f"change the password of {user}", undo, first=begin)
 
     def expire_certificate(self, user: str | None = None) -> Fault:
-        """The brokers show an expired certificate to new connections; or a user's file has one."""
+        """Replace a TLS certificate with an expired one. Existing connections stay open.
+
+        Args:
+            user: The user whose certificate file is replaced, in an "mtls" cluster. This affects
+                clients that read the file afterwards. With None, the brokers present an expired
+                certificate to new connections.
+
+        Returns:
+            The fault. When it ends, a valid certificate is issued again.
+
+        Raises:
+            ValueError: The cluster has no such certificate.
+        """
         begin, undo = self._access.expired_certificate(user)
         return self._active.begin(_text("expire the certificate", user=user), undo, first=begin)
 
     def expire_tokens(self) -> Fault:
-        """Every token that is shown has expired; open connections stay."""
+        """Make the brokers reject every OAUTHBEARER token as expired. Existing connections stay
+        open.
+
+        Returns:
+            The fault.
+
+        Raises:
+            ValueError: The cluster's `security` is not "oauthbearer".
+        """
         begin, undo = self._access.expired_tokens()
         return self._active.begin("expire all tokens", undo, first=begin)
 
 
 class AsyncFaults:
-    """The methods of `Faults` as coroutines: `kafka.aio.faults`."""
+    """The methods of `Faults` as coroutines, available as `cluster.aio.faults`.
+
+    Args:
+        faults: The object to wrap.
+    """
 
     def __init__(self, faults: Faults) -> None:
         self.blocking = faults
@@ -304,7 +608,11 @@ def _links(nodes: Nodes, node: int | None, which: Connections, **effect: Any) ->
 
 
 def _check(which: Connections | Requests, kind: type) -> None:
-    """A misspelt selector must not widen a fault, nor a wrong type make it miss."""
+    """Validate the selectors of a fault.
+
+    Otherwise a misspelled selector would widen the fault, and a value of the wrong type would match
+    nothing.
+    """
     for name, value in which.items():
         if name not in kind.__annotations__:
             raise TypeError(f"unknown selector {name!r}; there are {list(kind.__annotations__)}")

@@ -1,4 +1,6 @@
-"""The methods of a `Cluster` over HTTP, for tests in other languages (docs/testing-http.md)."""
+"""Exposes the methods of a `Cluster` over HTTP, for tests in other languages
+(docs/testing-http.md).
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,11 @@ class _Refused(Exception):
 
 
 class HttpApi(ThreadingTCPServer):
-    """Listens on the loopback address, and gives faults and snapshots ids. Raises OSError."""
+    """An HTTP server on the loopback address that controls one cluster.
+
+    The server assigns ids to faults and snapshots, so that later requests can refer to them. The
+    constructor raises OSError if it cannot bind the port.
+    """
 
     allow_reuse_address = True
     daemon_threads = True
@@ -55,7 +61,10 @@ class HttpApi(ThreadingTCPServer):
                 keys.write(path, as_properties_file(cluster.client_settings("java", user)))
 
     def describe(self) -> dict[str, object]:
-        """Where the brokers and this server listen, and with security each user's Java settings."""
+        """Return the addresses of the brokers and of this server.
+
+        For a secured cluster, also return the path of each user's Java properties file.
+        """
         return {
             "bootstrap": self._cluster.bootstrap,
             "brokers": self._cluster.addresses,
@@ -65,7 +74,10 @@ class HttpApi(ThreadingTCPServer):
         }
 
     def answer(self, method: str, path: str, arguments: dict[str, Any]) -> object:
-        """The result of a request. Raises what the cluster raises."""
+        """Route a request to the cluster and return the result.
+
+        The cluster's exceptions propagate.
+        """
         match method, path.strip("/").split("/"):
             case "GET", [""]:
                 return self.describe()
@@ -117,7 +129,7 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_DELETE = do_OPTIONS = do_POST
 
     def log_message(self, format: str, *args: object) -> None:
-        """The cluster's event log has what matters."""
+        """Suppress the access log. The cluster's event log already records the relevant actions."""
 
     def _outcome(self) -> tuple[HTTPStatus, object]:
         try:
@@ -145,7 +157,11 @@ class _Handler(BaseHTTPRequestHandler):
         return self.rfile.read(int(size))
 
     def _refuse_web_pages(self) -> None:
-        """Browsers mark what a page sends; after DNS rebinding, Host is the page's."""
+        """Reject requests that a web page sent through a browser.
+
+        Browsers mark such requests with Origin or Sec-Fetch-Site. After DNS rebinding, the Host
+        header names the page's host.
+        """
         host = self.headers.get("Host", "").partition(":")[0].lower()
         site = self.headers.get("Sec-Fetch-Site", "none")
         if "Origin" in self.headers or site != "none" or host not in (HOST, "localhost"):
@@ -159,7 +175,7 @@ def _find(known: dict[str, T], number: object, what: str) -> T:
 
 
 def _plain(value: Any) -> object:
-    """What JSON can hold."""
+    """Convert a result of the cluster to values that can be serialized as JSON."""
     if isinstance(value, bytes):
         return {"text": value.decode(errors="replace"), "base64": b64encode(value).decode()}
     if hasattr(value, "_asdict"):

@@ -1,4 +1,6 @@
-"""Reads records, leaders and groups over the control channel, where no network fault reaches."""
+"""Reads records, leaders and groups over the control channel, which network faults
+do not affect.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,17 @@ from minikafka.testing.timing import retry
 
 
 class Record(NamedTuple):
-    """A record in a topic."""
+    """A record that the test kit has read from a topic.
+
+    Attributes:
+        topic: The name of the topic.
+        partition: The partition index.
+        offset: The record's offset in the partition.
+        timestamp_ms: The record's timestamp in milliseconds since the epoch.
+        key: The key, or None if the record has none.
+        value: The value, or None for a tombstone.
+        headers: The headers as (name, value) pairs.
+    """
 
     topic: str
     partition: int
@@ -27,9 +39,15 @@ class Record(NamedTuple):
 
 
 class Group(NamedTuple):
-    """A group of any kind. `state` is Kafka's: "Dead" for one that does not exist.
+    """The description of a classic, consumer, share or streams group.
 
-    In a share group, `committed` has the offsets below which every record is finished.
+    Attributes:
+        state: Kafka's name for the state, such as "Stable" or "Empty". A group that does not exist
+            is "Dead".
+        generation: The generation of a classic group, or the epoch of any other group.
+        members: The members with their assigned partitions.
+        committed: The committed offset of each (topic, partition). For a share group, this is the
+            offset below which every record has been processed.
     """
 
     state: str
@@ -39,20 +57,23 @@ class Group(NamedTuple):
 
 
 class _Queue(NamedTuple):
-    """The topics that a share group has read or asks for, and what is stored of them."""
+    """The topics that a share group has read or subscribes to, and its stored progress in them."""
 
     topics: Sequence[str]
     progress: dict[TopicPartition, QueueProgress]
 
 
 class Inspector:
-    """Methods raise NotReadyError while the node that knows is not available."""
+    """Queries the nodes for the state of the cluster.
+
+    Methods raise NotReadyError while the node that has the answer is unavailable.
+    """
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
 
     def leader(self, topic: str, partition: int) -> int:
-        """Waits until the partition is led by a node that runs."""
+        """Wait until a running node leads the partition, and return that node's id."""
 
         def attempt() -> int:
             leader = self._nodes.view().leader(topic, partition)
@@ -65,7 +86,10 @@ class Inspector:
     def coordinator_partition(
         self, group: str | None, transactional_id: str | None = None
     ) -> TopicPartition:
-        """The partition whose leader is the coordinator; creates its topic if need be."""
+        """Return the internal partition whose leader coordinates a group or transactional id.
+
+        The internal topic is created if it does not exist.
+        """
         if (group is None) == (transactional_id is None):
             raise ValueError("name either a group or a transactional_id")
         nodes = self._nodes
@@ -77,12 +101,15 @@ class Inspector:
         return topic, nodes.call(nodes.running[0], "agent.partition_for", key, count)
 
     def coordinator(self, group: str | None, transactional_id: str | None = None) -> int:
-        """The node that the metadata names as the coordinator, even if it is down."""
+        """Return the coordinator's node id according to the metadata, even if that node is down."""
         partition = self.coordinator_partition(group, transactional_id)
         return self._nodes.view().leader(*partition)
 
     def records(self, topic: str, partition: int | None, *, committed: bool) -> list[Record]:
-        """By partition and offset. Raises ValueError for an unknown topic or partition."""
+        """Return the records, ordered by partition and offset.
+
+        Raises ValueError for an unknown topic or partition.
+        """
         view = self._nodes.view()
         indexes = range(len(view.partitions(topic))) if partition is None else [partition]
         return [
@@ -94,12 +121,12 @@ class Inspector:
         ]
 
     def records_if_any(self, topic: str, *, committed: bool) -> list[Record]:
-        """The records of all partitions; none if there is no such topic."""
+        """Return the records of all partitions, or an empty list if the topic does not exist."""
         exists = topic in self._nodes.view().topics
         return self.records(topic, None, committed=committed) if exists else []
 
     def group(self, group: str) -> Group:
-        """The group as its coordinator has it."""
+        """Fetch the description of a group from its coordinator."""
         return self._describe(group)[0]
 
     def _describe(self, name: str) -> tuple[Group, _Queue | None]:
@@ -114,8 +141,10 @@ class Inspector:
         return Group(state, generation, [Member(*each) for each in members], committed), queue
 
     def require_consumed(self, name: str, topic: str | None) -> None:
-        """Raise NotReadyError unless the group has committed all records of the topic, or of all
-        topics for which it has assignments or offsets. A share group must have finished them.
+        """Raise NotReadyError unless the group has committed all records of `topic`.
+
+        If `topic` is None, check all topics for which the group has assignments or offsets. A share
+        group must have accepted or archived the records.
         """
         (group, queue), view = self._describe(name), self._nodes.view()
         used = [*group.committed, *(each for member in group.members for each in member.partitions)]
@@ -140,12 +169,17 @@ class Inspector:
                     )
 
     def require_stable(self, name: str, member_count: int) -> Group:
-        """Raise NotReadyError unless the group has so many members, and they are fetching."""
+        """Return the group if it is stable with `member_count` members that have all started
+        fetching.
+
+        Otherwise raise NotReadyError.
+        """
         group, queue = self._describe(name)
         if len(group.members) != member_count or (member_count and group.state != "Stable"):
             clients = [member.client_id for member in group.members]
             raise NotReadyError(f"group {name} is {group.state} with members {clients}")
-        # A member that starts at the latest offset misses what is written before it has looked.
+        # A member that starts at the latest offset misses records that are written before its first
+        # fetch.
         if queue is not None and member_count:
             topics = self._nodes.view().topics
             assigned = {place for member in group.members for place in member.partitions}
@@ -167,7 +201,10 @@ class Inspector:
 def _first_unfinished(
     progress: QueueProgress, offset: int | None, next_record: Callable[[int], int | None]
 ) -> tuple[int | None, str]:
-    """The first record from `offset` on that is neither accepted nor archived, and a remark."""
+    """Find the first record at or after `offset` that is neither accepted nor archived.
+
+    Return its offset, or None, and a remark about earlier deliveries for the timeout message.
+    """
     for first, last, is_finished, delivery_count in progress.batches:
         if offset is not None and first <= offset <= last:
             if not is_finished:

@@ -1,4 +1,4 @@
-"""APIs and error codes by the names that tests give them."""
+"""Looks up APIs and error codes by the names or numbers that tests pass to faults."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ Member = TypeVar("Member", bound=IntEnum)
 
 
 def api_named(name: str | int) -> ApiKey:
-    """The API for "OffsetCommit", "OFFSET_COMMIT" or 8. Raises ValueError."""
+    """Return the API for a name such as "OffsetCommit" or "OFFSET_COMMIT", or for a numeric key.
+
+    Raises ValueError if the API is unknown or brokers do not offer it to clients.
+    """
     key = _member(ApiKey, name, "API")
     if key not in ADVERTISED_BROKER:
         raise ValueError(f"clients cannot send {key.name} to a broker")
@@ -21,7 +24,11 @@ def api_named(name: str | int) -> ApiKey:
 
 
 def error_named(name: str | int) -> ErrorCode:
-    """The error for "NOT_COORDINATOR", "NotCoordinator" or 16. Raises ValueError."""
+    """Return the error for a name such as "NOT_COORDINATOR" or "NotCoordinator", or for a numeric
+    code.
+
+    Raises ValueError for an unknown error and for NONE.
+    """
     code = _member(ErrorCode, name, "error code")
     if code is ErrorCode.NONE:
         raise ValueError("NONE is not an error")

@@ -1,8 +1,9 @@
-"""What the kit does about tools that patch the standard library in the test's process.
+"""Workarounds for tools that patch the standard library in the test's process.
 
-freezegun and `mock.patch` replace functions of `time`, time-machine their implementations. gevent
-turns threads into greenlets. pyfakefs replaces `os` and `open` in every module, and blockbuster
-makes calls of `os` and of blocking sockets fail in an event loop. None of them is imported here.
+freezegun and `mock.patch` replace functions of `time`, and time-machine replaces their
+implementations. gevent turns threads into greenlets. pyfakefs replaces `os` and `open` in every
+module. blockbuster makes calls to `os` and to blocking sockets fail inside an event loop. This
+module does not import any of these tools.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     import posix as real_os
 else:
     real_os = import_module(os.name)
-"""The system calls behind `os`, which pyfakefs and blockbuster leave alone."""
+"""The low-level module behind `os`, which pyfakefs and blockbuster do not patch."""
 
 __all__ = [
     "has_green_threads",
@@ -35,19 +36,21 @@ __all__ = [
 
 
 def has_green_threads() -> bool:
-    """Whether `threading` makes greenlets, which would share one running event loop."""
+    """Return whether gevent has patched `threading`, so that all threads would share one event
+    loop.
+    """
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and monkey.is_module_patched("threading")
 
 
 def without_gevent(module: str, name: str) -> Any:
-    """A function of the standard library as it was before gevent has patched it."""
+    """Return the original version of a standard library function that gevent may have patched."""
     monkey = sys.modules.get("gevent.monkey")
     return monkey.get_original(module, name) if monkey else getattr(import_module(module), name)
 
 
 def start_thread_beside_gevent(work: Callable[[], None]) -> None:
-    """Call `work` in a thread of the system, and then release the hub that gevent has given it."""
+    """Call `work` in a real operating system thread, and then destroy that thread's gevent hub."""
 
     def run() -> None:
         try:
@@ -59,7 +62,7 @@ def start_thread_beside_gevent(work: Callable[[], None]) -> None:
 
 
 def real_time_ns() -> int:
-    """The time since 1970, also during a travel of time-machine. freezegun spares this call."""
+    """Return the real time in nanoseconds since the epoch, even under time-machine or freezegun."""
     hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
     clocks = hatch.time if hatch is not None and hatch.is_travelling() else time
     return int(clocks.clock_gettime_ns(time.CLOCK_REALTIME))
@@ -67,10 +70,12 @@ def real_time_ns() -> int:
 
 @contextmanager
 def real_files() -> Iterator[None]:
-    """Pause pyfakefs, for all threads, to start a process or to import modules: one that is
-    imported under pyfakefs keeps the fake `os`, and is imported a second time after the test.
+    """Pause pyfakefs for all threads while the block starts a process or imports modules.
 
-    Raises ClusterError if blockbuster refuses the block.
+    A module that is imported under pyfakefs keeps the fake `os`, and is imported a second time
+    after the test.
+
+    Raises ClusterError if blockbuster rejects a blocking call inside the block.
     """
     module = sys.modules.get("pyfakefs.fake_filesystem_unittest")
     patcher = module and module.Patcher.PATCHER
@@ -88,7 +93,7 @@ def real_files() -> Iterator[None]:
 
 
 def real_import(name: str) -> Any:
-    """A module, which is imported with `real_files` if it has not been yet."""
+    """Import and return a module. If it is not loaded yet, pyfakefs is paused during the import."""
     if name in sys.modules:
         return import_module(name)
     with real_files():

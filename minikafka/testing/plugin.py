@@ -1,6 +1,7 @@
-"""The pytest plugin: fixtures, and the `kafka` marker.
+"""The pytest plugin, which provides the fixtures, the command-line options and the `kafka` marker.
 
-Every pytest run loads this module, so it imports the rest only for a test that asks for a fixture.
+Every pytest run loads this module, so the rest of the test kit is imported only when it is needed.
+
 PYTEST_DONT_REWRITE
 """
 
@@ -24,8 +25,9 @@ if TYPE_CHECKING:
 _PYTEST_VERSION = getattr(pytest, "version_tuple", (6,))
 _POOL = "minikafka-pool"
 _SESSION_CHECK = "minikafka-session-check"
-_RUN: Any = object()  # a key of the stash; before pytest 7 there is no `StashKey`
-# With the prefix "kafka", a flag of the project's own would keep pytest from starting.
+_RUN: Any = object()  # A stash key. `StashKey` does not exist before pytest 7.
+# The flags start with "minikafka", because a clash with a project's own "kafka" flag would prevent
+# pytest from starting.
 _OPTIONS = {
     "brokers": ("N", "the number of brokers"),
     "config": ("KEY=VALUE", "a setting of all brokers"),
@@ -47,12 +49,15 @@ _TEST_WITH_FIXTURE = (
 _BEGAN_S: Any = object()
 _FILES_READ: Any = object()
 _FILES_READ_MAX = 16
-"""A run without brokers pays for reading them, and a larger suite needs no head start."""
+"""The most test files to scan for fixtures. Scanning slows down runs without brokers, and a larger
+suite gains little from an early start.
+"""
 
 
 class _PlainImports:
-    """Keeps pytest from rewriting the assertions of the broker and the SDK, as it would in every
-    package that has a plugin: it would compile them anew, which takes seconds.
+    """An import finder that stops pytest from rewriting the assertions of the broker and the SDK.
+
+    pytest rewrites every package that contains a plugin. Recompiling these two would take seconds.
     """
 
     @staticmethod
@@ -62,9 +67,11 @@ class _PlainImports:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Each option of the run's cluster is a flag and a key of the ini file."""
+    """Register each option as a command-line flag and, except for `--minikafka-log`,
+    as an ini key.
+    """
     group = parser.getgroup("minikafka", "the Kafka cluster of the run")
-    # pytest 9 refuses a TOML number for a string, and before 8.4 there is no other type for it.
+    # pytest 9 rejects a TOML number for a string option, and the type "int" exists only since 8.4.
     number = {"type": "int", "default": None} if _PYTEST_VERSION >= (8, 4) else {}
     for name, (form, text) in _OPTIONS.items():
         flag = f"--minikafka-{name.replace('_', '-')}"
@@ -81,7 +88,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Before a conftest.py, or a plugin that loads the application, can import anything."""
+    """Configure the run before a conftest.py or another plugin can import the application."""
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
 
@@ -93,16 +100,16 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Declare the marker."""
+    """Register the `kafka` marker, and configure the run if that has not happened yet."""
     config.addinivalue_line(
         "markers",
         "kafka(brokers=1, config={}, topics=[], ...): this test's arguments of minikafka's Cluster",
     )
-    _configure_run(config, config.option)  # not done yet if a conftest.py has named the plugin
+    _configure_run(config, config.option)  # This is needed if a conftest.py loaded the plugin.
 
 
 def _configure_run(config: pytest.Config, flags: Namespace) -> None:
-    """Read the options, once, and start the cluster if tests can reach it without a fixture."""
+    """Parse the options once, and start the cluster if tests can reach it without a fixture."""
     if _RUN in _stash(config) or flags.help or flags.version:
         return
     try:
@@ -132,7 +139,10 @@ def _configure_run(config: pytest.Config, flags: Namespace) -> None:
 
 
 def _lines(config: pytest.Config, flags: Namespace, name: str) -> list[str]:
-    """What the ini file says of an option, then what the flags say. Raises ValueError."""
+    """Return the values of an option, first from the ini file and then from the flags.
+
+    Raises ValueError if the value in the ini file has the wrong type.
+    """
     try:
         value = config.getini(f"minikafka_{name}")
     except (TypeError, ValueError) as error:
@@ -146,30 +156,36 @@ def _stash(config: Any) -> Any:
 
 
 def pytest_collectstart(collector: pytest.Collector) -> None:
-    """Have the broker's code loaded, in its own process, while a test file imports its clients."""
+    """Start the fork server early if a test file uses a kafka fixture.
+
+    The broker's code then loads in parallel with the test file's imports.
+    """
     config = collector.config
     if not hasattr(config, "stash"):
         return
     count = config.stash.get(_FILES_READ, 0)
     if isinstance(collector, pytest.Module) and count < _FILES_READ_MAX:
         config.stash[_FILES_READ] = count + 1
-        with suppress(OSError):  # the import or the fixture meets it again, and reports it
+        with suppress(OSError):  # The import or the fixture will hit the same error and report it.
             if _asks_for_fixture(collector.path.read_bytes(), config) and _all_will_run(config):
                 _pool(config)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """The same while the other tests are collected, however this one comes by its broker."""
+    """Start the fork server during collection as soon as a test depends on a kafka fixture."""
     names = getattr(item, "fixturenames", ())
     if "_minikafka_pool" in names and _all_will_run(item.config):
-        with suppress(OSError):  # the fixture tries again, and fails only its test
+        with suppress(OSError):  # The fixture will try again, and then only its test fails.
             _pool(item.config)
         if any(name in names for name in _CLIENT_FIXTURES):
-            import minikafka_client  # noqa: F401  # while the brokers start
+            import minikafka_client  # noqa: F401  # Imported while the brokers start.
 
 
 def _asks_for_fixture(source: bytes, config: pytest.Config) -> bool:
-    """Whether a chosen test has a parameter named like our fixtures, and unlike the project's."""
+    """Return whether a selected test in `source` requests one of this plugin's fixtures.
+
+    A fixture of the same name that the project defines does not count.
+    """
     if b"kafka" not in source:
         return False
     chosen = re.findall(r"::(\w+)", " ".join(map(str, config.args)))
@@ -187,7 +203,11 @@ def _all_will_run(config: pytest.Config) -> bool:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """After the fixtures. A plugin that one of them registers would miss this call."""
+    """After fixture setup, check that the test and its wider-scoped fixtures use the same cluster.
+
+    This hook is here because `SessionCheck` is registered by a fixture, too late to receive this
+    call.
+    """
     check: Any = item.config.pluginmanager.get_plugin(_SESSION_CHECK)
     if check is not None:
         check.require_one_cluster(item)
@@ -195,14 +215,17 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> None:
-    """Note when the test begins; without the module, no cluster has begun earlier."""
+    """Record when the test starts.
+
+    If `timing` is not imported yet, no cluster has earlier events.
+    """
     if timing := sys.modules.get("minikafka.testing.timing"):
         _stash(item)[_BEGAN_S] = timing.monotonic_s()
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, Any, None]:
-    """Show the events with a failure."""
+    """Add the cluster's events to the report of a failed test."""
     report = (yield).get_result()
     if report.failed and "minikafka.testing.running" in sys.modules:
         from minikafka.testing.pytest_run.failure_report import sections
@@ -214,7 +237,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Name the clients that tests have left connected, each for the first such test."""
+    """List the clients that tests left connected, each with the first test that did so."""
     tests: dict[str, str] = {}
     for report in terminalreporter.stats.get("", ()):
         for client in getattr(report, "kafka_clients_left_open", ()):
@@ -229,7 +252,7 @@ def _pool(config: pytest.Config) -> ClusterPool:
         from minikafka.testing.other_tools import real_files
 
         with real_files():
-            # The launcher first: then both processes do their imports at the same time.
+            # Start the launcher first, so that both processes run their imports in parallel.
             from minikafka.testing.processes.launcher import Launcher
 
             launcher = Launcher()
@@ -257,7 +280,7 @@ def _minikafka_pool(pytestconfig: pytest.Config) -> ClusterPool:
 
 @pytest.fixture
 def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> Iterator[Cluster]:
-    """The one cluster behind all fixtures of a test."""
+    """Provide the single cluster that all kafka fixtures of a test share."""
     from minikafka.testing.pytest_run.choice import chosen_arguments
 
     run, brokers_min = _minikafka_pool.run.cluster, 3 if _wants_three(request) else 1
@@ -270,10 +293,13 @@ def _minikafka(request: pytest.FixtureRequest, _minikafka_pool: ClusterPool) -> 
 
 
 def _wants_three(request: pytest.FixtureRequest) -> bool:
-    """Whether the test uses our `kafka_cluster`; a project may have its own of that name."""
+    """Return whether the test uses this plugin's `kafka_cluster`, and not a project's fixture of
+    that name.
+    """
     if "_minikafka_three" in request.fixturenames:
         return True
-    # Before pytest 9 the names lack what an overridden fixture needs, and nothing public has them.
+    # Before pytest 9, `fixturenames` omits the dependencies of an overridden fixture, and no public
+    # API lists them.
     for definition in reversed(request.node._fixtureinfo.name2fixturedefs.get("kafka_cluster", ())):
         if "kafka_cluster" not in definition.argnames:
             return "_minikafka_three" in definition.argnames
@@ -282,24 +308,36 @@ def _wants_three(request: pytest.FixtureRequest) -> bool:
 
 @pytest.fixture
 def _minikafka_three() -> None:
-    """Its name among a test's fixtures asks for three brokers."""
+    """Mark a test as needing at least three brokers. Only the presence of this fixture matters."""
 
 
 @pytest.fixture
 def kafka(_minikafka: Cluster) -> Cluster:
-    """The run's cluster, by default one empty broker, at `kafka.bootstrap`."""
+    """Provide a running `Cluster` that is reset after the test. Clients connect to
+    `kafka.bootstrap`.
+
+    By default the cluster has one broker and no topics. Configure it with the `minikafka_*` options
+    of pytest, or with `@pytest.mark.kafka(...)`, which accepts the keyword arguments of `Cluster`.
+    """
     return _minikafka
 
 
 @pytest.fixture
 def kafka_cluster(_minikafka_three: None, _minikafka: Cluster) -> Cluster:
-    """At least three brokers; the test's other kafka fixtures use them too."""
+    """Provide a running `Cluster` of at least three brokers that is reset after the test.
+
+    The test's other kafka fixtures, except `kafka_session`, use the same cluster.
+    """
     return _minikafka
 
 
 @pytest.fixture(scope="session")
 def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> Cluster:
-    """The run's cluster, for fixtures of a wider scope. What they set up stays."""
+    """Provide the run's `Cluster` to fixtures with class, module or session scope.
+
+    The state that those fixtures set up is kept: each test starts from it, and their clients stay
+    connected.
+    """
     from minikafka.testing.pytest_run.choice import SessionCheck
 
     pytestconfig.pluginmanager.register(SessionCheck(_minikafka_pool), _SESSION_CHECK)
@@ -308,20 +346,28 @@ def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> 
 
 @pytest.fixture
 def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
-    """The name of a new topic, which no client of an earlier test knows."""
+    """Create a topic with default settings and return its name, which no earlier test's fixture
+    used.
+    """
     return _minikafka.create_topic(f"topic{next(_minikafka_pool.topic_numbers)}")
 
 
 @pytest.fixture
 def kafka_producer(_minikafka: Cluster) -> Iterator[BlockingProducer]:
-    """The SDK's Producer; in a plain test, leave out `await`."""
+    """Provide a started `Producer` of the SDK. In a synchronous test, call its methods without
+    `await`.
+    """
     with _connect("Producer", _minikafka) as producer:
         yield producer
 
 
 @pytest.fixture
 def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingConsumer]:
-    """The SDK's Consumer of `kafka_topic`, from its beginning, in the group "test-group"."""
+    """Provide a started `Consumer` of the SDK that reads `kafka_topic` from the beginning.
+
+    The consumer is in the group "test-group". In a synchronous test, call its methods without
+    `await`.
+    """
     topic: object = kafka_topic
     if not isinstance(topic, str):
         text = f"kafka_consumer reads kafka_topic, and your fixture of that name gives {topic!r}"
@@ -333,7 +379,9 @@ def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingCo
 
 @pytest.fixture
 def kafka_admin(_minikafka: Cluster) -> Iterator[BlockingAdmin]:
-    """The SDK's Admin; in a plain test, leave out `await`."""
+    """Provide a started `Admin` of the SDK. In a synchronous test, call its methods without
+    `await`.
+    """
     with _connect("Admin", _minikafka) as admin:
         yield admin
 

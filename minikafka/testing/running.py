@@ -1,4 +1,4 @@
-"""The clusters of this process that are started and not closed, whoever refers to them."""
+"""A registry of this process's clusters that have been started and not yet closed."""
 
 from __future__ import annotations
 
@@ -8,19 +8,25 @@ from typing import Final
 from minikafka.testing.ipc.shared_files import EventLog
 
 RUNNING: Final[dict[EventLog, tuple[object, str]]] = {}
-"""By its event log, each cluster and its address. Collected, it would take its nodes along."""
+"""Maps each event log to its cluster and bootstrap address. The reference keeps the cluster from
+being garbage collected, which would stop its nodes.
+"""
 
 EVENTS_OF_ERROR: Final = "_minikafka_events"
-"""An attribute of an exception that has ended a cluster's `with` block: the events by then."""
+"""The name of the attribute in which an exception carries the events of the clusters that it
+closed.
+"""
 
 
 def hold(cluster: object, bootstrap: str, events: EventLog, until: ExitStack) -> None:
-    """Keep the cluster alive, and known to the reports of failing tests."""
+    """Register a cluster until `until` closes, which keeps it alive and visible to
+    failure reports.
+    """
     RUNNING[events] = cluster, bootstrap
     until.callback(RUNNING.pop, events)
 
 
 def leave_events(events: EventLog, error: object) -> None:
-    """Give a cluster's events to the exception, if any, for which it is about to be closed."""
+    """Attach a cluster's events to `error`, if an exception is about to close the cluster."""
     if isinstance(error, BaseException):
         vars(error).setdefault(EVENTS_OF_ERROR, []).append((RUNNING[events][1], events.read()))

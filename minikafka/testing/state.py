@@ -1,8 +1,8 @@
-"""Snapshots of a cluster, and going back to one while it runs. A reset goes back to the first.
+"""Takes and restores snapshots of a running cluster. A reset restores the initial snapshot.
 
-Nothing restarts. Topics that differ from the snapshot are removed and created again in one batch
-of the metadata log, with higher leader epochs, and every replica fills its new log from the
-snapshot's files. Requests of clients wait meanwhile.
+No node restarts. Topics that differ from the snapshot are deleted and recreated, with higher leader
+epochs, in one batch of the metadata log. Every replica then fills its new log from the snapshot's
+files. Client requests are held back during the restore.
 """
 
 from __future__ import annotations
@@ -23,11 +23,15 @@ _EMPTY_LOG = LogState(0, 0, 0, -1)
 _LEFT_OVER_MAX = 100
 
 TopicLayout = tuple[bytes, tuple[tuple[int, ...], ...]]
-"""A topic's id, and the replicas of each partition."""
+"""A topic's id, and the replica assignment of each of its partitions."""
 
 
 class Snapshot(NamedTuple):
-    """A state that `Cluster.restore` can go back to. Its fields are internal."""
+    """A saved cluster state, which `Cluster.snapshot` returns and `Cluster.restore` accepts.
+
+    Treat it as opaque. The fields `directory`, `topics`, `logs`, `offsets`, `queues`, `settings`
+    and `clock_offset_ms` are internal.
+    """
 
     directory: str
     topics: Mapping[str, TopicLayout]
@@ -43,7 +47,10 @@ class Snapshot(NamedTuple):
 
 
 class StateKeeper:
-    """Takes and restores the snapshots of one cluster, whose nodes must all be healthy."""
+    """Takes and restores the snapshots of one cluster.
+
+    All of the cluster's nodes must be healthy.
+    """
 
     def __init__(self, nodes: Nodes, time_machine: TimeMachine) -> None:
         self._nodes = nodes
@@ -56,7 +63,7 @@ class StateKeeper:
         self.empty = Snapshot(f"{nodes.directory}/empty", {}, {}, {}, {}, settings, 0)
 
     def snapshot(self) -> Snapshot:
-        """Raises ClusterError while a transaction is open."""
+        """Save the cluster's current state. Raises ClusterError while a transaction is open."""
         nodes = self._nodes
         directory = f"{nodes.directory}/snapshot-{next(self._numbers)}"
         try:
@@ -81,11 +88,14 @@ class StateKeeper:
     def restore(
         self, snapshot: Snapshot, keep: Collection[str], *, spare_producers: bool
     ) -> list[str]:
-        """Go back to `snapshot`; returns the ids of the other clients than those to `keep`. They
-        are disconnected, unless they are producers to spare (see `node.left_over`).
+        """Restore `snapshot`, and return the ids of the connected clients that are not in `keep`.
+
+        Those clients are disconnected, except for idle producers if `spare_producers` is true (see
+        `node.left_over`).
         """
         nodes, keep = self._nodes, tuple(keep)
-        # Of several brokers they would remember the wrong leader, which costs acks=0 its record.
+        # With several brokers, a producer that stays connected could remember the wrong leader, and
+        # with acks=0 it would lose a record.
         spare_producers &= len(nodes.ids) == 1
         try:
             nodes.call_all("network.hold_clients", True)
@@ -93,7 +103,7 @@ class StateKeeper:
             positions = [p for each in nodes.call_all("positions.current").values() for p in each]
             closed = self._close_clients(keep, spare_producers)
             self._time_machine.set_offset(snapshot.clock_offset_ms)
-            # A producer that lives on cannot recover from the loss of its transactional id.
+            # A surviving producer cannot recover if its transactional id is removed.
             lives_on = closed or keep or any(nodes.call_all("network.has_spared").values())
             nodes.call_all("transactions.abort_all", not lives_on)
             logs = {key: LogState(*state) for key, state in self._gather("logs.states").items()}
@@ -114,7 +124,7 @@ class StateKeeper:
                     counter = f"{nodes.directory}/rewind-{next(self._numbers)}"
                     self._rewinds.append(Rewind(counter, client, partition, offset, end, new_end))
             nodes.call_all("positions.rewind", self._rewinds, replaced)
-            nodes.events.clear()  # before any client can be heard again
+            nodes.events.clear()  # Clear the log before clients can send requests again.
             if closed:
                 but = ", except where one only produces" if spare_producers else ""
                 nodes.events.add("state", f"the reset disconnected {', '.join(closed)}{but}")
@@ -137,12 +147,18 @@ class StateKeeper:
         logs: Mapping[TopicPartition, LogState],
         followed: Collection[str],
     ) -> list[str]:
-        """Returns the topics that were deleted or replaced. Those in `followed` stay, empty."""
+        """Restore the snapshot's topics, and return the names of those that were deleted or
+        replaced.
+
+        Topics in `followed` that are not in the snapshot are emptied instead of deleted.
+        """
         nodes, present = self._nodes, _layouts(view)
         emptied = [name for name in followed if name in present and name not in snapshot.topics]
         wanted = {**snapshot.topics, **{name: present[name] for name in emptied}}
         changed = {key[0] for key in logs if logs[key] != snapshot.logs.get(key, _EMPTY_LOG)}
-        changed.update(view.out_of_sync())  # quicker than waiting, for a throttled one above all
+        # Recreating a topic is faster than waiting for it to catch up, especially if it is
+        # throttled.
+        changed.update(view.out_of_sync())
         removed = [name for name in present if name in changed or present[name] != wanted.get(name)]
         created = {name: wanted[name] for name in wanted if name in removed or name not in present}
         highest = max(nodes.call_all("metadata.highest_leader_epoch").values())
@@ -163,7 +179,11 @@ class StateKeeper:
         kept_queues: Mapping[str, Collection[str]],
         before: Mapping[str, TopicLayout],
     ) -> None:
-        """A kept queue of which the snapshot knows nothing goes on at the ends of its logs."""
+        """Restore the committed offsets of all groups and the progress of share groups.
+
+        A share group of a kept client that is not in the snapshot continues at the end of the
+        restored logs.
+        """
         layouts = {**before, **snapshot.topics}
         progress: dict[QueuePartition, Any] = {
             (group, topic, index): QueueProgress(

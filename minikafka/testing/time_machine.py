@@ -1,4 +1,4 @@
-"""Moves the clocks of all nodes together."""
+"""Moves the clocks of all nodes of a test cluster together."""
 
 from __future__ import annotations
 
@@ -17,26 +17,30 @@ _STEP_FACTOR: Final = 4
 
 
 class TimeMachine:
-    """Owns `offset_ms`, by which the cluster's time is ahead of real time."""
+    """Tracks and changes the offset by which the cluster's clock is ahead of real time."""
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
-        # (real time in ms from which it held, offset in ms)
+        # Each entry is (real time at which the offset took effect, offset), in milliseconds.
         self._history: tuple[tuple[int, int], ...] = ()
 
     @property
     def offset_ms(self) -> int:
-        """How far the cluster is ahead."""
+        """The number of milliseconds by which the cluster's clock is ahead of real time."""
         return self._history[-1][1] if self._history else 0
 
     def advance(self, by_ms: int, silent: Collection[str]) -> None:
-        """Move time in growing steps, each of which ends on all nodes before the next begins.
+        """Move time forward in growing steps. All nodes finish each step before the next one
+        starts.
 
-        So one thing can follow from another: a member times out, and a week later its group's
-        offsets expire. Raises ValueError for a name in `silent` that nobody has.
+        The steps let one event lead to another. For example, a member times out, and a week later
+        its group's offsets expire.
 
-        For the locks of queues all the time passes in the first step. A worker that waits takes a
-        record as soon as it is free, and would else lose one delivery in each.
+        For the record locks of share groups, the whole duration passes in the first step. Otherwise
+        a waiting consumer would reacquire a record after every step and use up one delivery each
+        time.
+
+        Raises ValueError if a name in `silent` matches no group member or transactional producer.
         """
         nodes, silent = self._nodes, tuple(silent)
         if unknown := set(silent).difference(*nodes.call_all("agent.participants").values()):
@@ -49,7 +53,7 @@ class TimeMachine:
         retry(partial(_require_file_time_after, nodes.directory, since_ms))
 
     def set_offset(self, offset_ms: int) -> None:
-        """Go back to the time of a snapshot."""
+        """Set the clock offset to the value that a snapshot recorded."""
         earlier = tuple(each for each in self._history if each[1] <= offset_ms)
         if offset_ms != (earlier[-1][1] if earlier else 0):
             earlier += ((self._nodes.real_time_ms(), offset_ms),)
@@ -61,8 +65,10 @@ class TimeMachine:
 
 
 def _require_file_time_after(directory: str, time_ms: int) -> None:
-    """Records are dated by the modification times of their files, which lag behind the clock: by a
-    tick of the kernel, more on a busy virtual machine, and a second on some file systems.
+    """Raise NotReadyError until the file system stamps files with a time later than `time_ms`.
+
+    Records are dated by the modification times of their files, which lag behind the clock. The lag
+    is one kernel tick, more on a busy virtual machine, and up to a second on some file systems.
     """
     real_os.utime(directory)
     if real_os.stat(directory).st_mtime_ns // 1_000_000 <= time_ms:
@@ -70,7 +76,9 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
 
 
 def _stops(by_ms: int) -> list[int]:
-    """0, 1 s, 4 s, 16 s, … and `by_ms`."""
+    """Return the step boundaries of an advance in milliseconds: 0, 1 s, 4 s, 16 s, …,
+    and `by_ms`.
+    """
     stops, next_ms = [0], _FIRST_STEP_MS
     while next_ms < by_ms:
         stops.append(next_ms)

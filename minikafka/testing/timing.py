@@ -1,4 +1,4 @@
-"""Real time for the test kit: durations as tests write them, and waiting for a condition."""
+"""Real-time helpers of the test kit: parsing durations and waiting for conditions."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ from minikafka.testing.defaults import DEFAULTS
 from minikafka.testing.errors import NotReadyError, WaitTimeout
 
 Duration = str | float | timedelta
-"""A text such as "250ms", "1h30m" or "7d", a number of seconds, or a timedelta."""
+"""A string such as "250ms", "1h30m" or "7d", a number of seconds, or a timedelta."""
 
 T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 30.0
-_CLOCK_GETTIME: Final = getattr(time, "clock_gettime", lambda clock: time.monotonic())  # Windows
+# Windows has no `clock_gettime`.
+_CLOCK_GETTIME: Final = getattr(time, "clock_gettime", lambda clock: time.monotonic())
 _MONOTONIC: Final = getattr(time, "CLOCK_MONOTONIC", 0)
 _UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART: Final = r"(\d+(?:\.\d+)?) ?(ms|[smhdw]) ?"
@@ -31,7 +32,7 @@ _LONGEST_PAUSE_S: Final = 0.02
 
 
 def seconds(duration: Duration) -> float:
-    """The duration in seconds. Raises ValueError unless it is between 0 and 1,000 years."""
+    """Convert a duration to seconds. Raises ValueError unless it is between 0 and 1,000 years."""
     value = math.nan
     if isinstance(duration, timedelta):
         value = duration.total_seconds()
@@ -45,14 +46,20 @@ def seconds(duration: Duration) -> float:
 
 
 def timeout_s(given: Duration | None) -> float:
-    """The timeout of a wait: as given, or else that of the run. Raises ValueError."""
+    """Return `given` in seconds, or the run's timeout if it is None. Raises ValueError if it is
+    invalid.
+    """
     if given is not None:
         return seconds(given)
     return _parse_timeout(DEFAULTS.timeout) if DEFAULTS.timeout else DEFAULT_TIMEOUT_S
 
 
 def set_defaults(timeout: str, *, whole_log: bool) -> Callable[[], None]:
-    """Put what pytest was told over the environment; returns what undoes it. Raises ValueError."""
+    """Override the defaults from the environment with pytest's options, and return an undo
+    function.
+
+    Raises ValueError if `timeout` is not a valid duration.
+    """
     undo = partial(vars(DEFAULTS).update, dict(vars(DEFAULTS)))
     if timeout:
         _parse_timeout(timeout)
@@ -66,22 +73,29 @@ def _parse_timeout(text: str) -> float:
 
 
 def patience_s() -> float:
-    """How long the kit waits for its own nodes; a run's short timeout is not meant for that."""
+    """Return how long the test kit waits for its own nodes: the run's timeout, but at least 30
+    seconds.
+    """
     return max(DEFAULT_TIMEOUT_S, timeout_s(None))
 
 
 def monotonic_s() -> float:
-    """A clock that all processes share, and that goes on when a test freezes or mocks `time`."""
+    """Read a monotonic clock that all processes share, and that keeps running if a test mocks
+    `time`.
+    """
     return _CLOCK_GETTIME(_MONOTONIC)
 
 
 def block(duration_s: float) -> None:
-    """Block the calling thread, or greenlet. Not by `time.sleep`, which tests like to mock."""
+    """Block the calling thread or greenlet without `time.sleep`, which tests often mock."""
     select.select((), (), (), duration_s)
 
 
 def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
-    """Call `attempt` until it stops raising NotReadyError, which passes after the limit."""
+    """Call `attempt` until it stops raising NotReadyError, and return its result.
+
+    After `limit_s` seconds, the last NotReadyError propagates.
+    """
     deadline_s = monotonic_s() + (patience_s() if limit_s is None else limit_s)
     pause_s = _FIRST_PAUSE_S
     while True:
@@ -95,7 +109,7 @@ def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
 
 
 def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
-    """As `retry`, for what a test waits for: raises WaitTimeout with what is still missing."""
+    """Retry `attempt` like `retry`, but raise WaitTimeout with the last error's text on timeout."""
     __tracebackhide__ = True
     limit_s = timeout_s(timeout)
     try:
@@ -107,7 +121,9 @@ def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
 
 
 def keep_checking(check: Callable[[], None], duration_s: float) -> None:
-    """Call `check`, which raises if it fails, again and again, and once after the duration."""
+    """Call `check` repeatedly for `duration_s` seconds and once more at the end. Its exceptions
+    propagate.
+    """
     __tracebackhide__ = True
     deadline_s = monotonic_s() + duration_s
     while monotonic_s() < deadline_s and not is_abandoned():

@@ -1,1 +1,1 @@
-"""Requests and responses, one module per api, and what consumers put inside them."""
+"""The schemas of requests and responses, one module per API, and of payloads embedded in them."""

@@ -1,10 +1,9 @@
-"""AddPartitionsToTxn (api key 24): adds partitions to a transaction, or verifies that they are
-part of it.
+"""Schemas of the AddPartitionsToTxn API (key 24), which adds partitions to a transaction or
+verifies that they belong to it.
 
-v2: adds the support for new error code PRODUCER_FENCED.
-v4: adds VerifyOnly field to check if partitions are already in transaction and adds support to
-    batch multiple transactions.
-v5: adds support for new error code TRANSACTION_ABORTABLE (KIP-890).
+- Version 2 can return PRODUCER_FENCED.
+- Version 4 adds `verify_only` and allows several transactions in one request.
+- Version 5 can return TRANSACTION_ABORTABLE (KIP-890).
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ class AddPartitionsToTxnRequest(Message, api_key=24, versions=(0, 5), flexible=3
     transactions: Annotated[list[AddPartitionsToTxnTransaction], since(4)] = FRESH
     v3_and_below_transactional_id: Annotated[String, until(3)] = ""
     v3_and_below_producer_id: Annotated[Int64, until(3)] = 0
-    # current epoch associated with the producer id
+    # The current epoch associated with the producer id.
     v3_and_below_producer_epoch: Annotated[Int16, until(3)] = 0
     v3_and_below_topics: Annotated[list[AddPartitionsToTxnTopic], until(3)] = FRESH
 
@@ -38,10 +37,9 @@ class AddPartitionsToTxnRequest(Message, api_key=24, versions=(0, 5), flexible=3
 class AddPartitionsToTxnTransaction(Struct):
     transactional_id: String = ""
     producer_id: Int64 = 0
-    # current epoch associated with the producer id
+    # The current epoch associated with the producer id.
     producer_epoch: Int16 = 0
-    # boolean to signify if we want to check if the partition is in the transaction rather
-    # than add it
+    # Whether to only verify that the partitions are in the transaction, instead of adding them.
     verify_only: Bool = False
     topics: list[AddPartitionsToTxnTopic] = FRESH
 

@@ -1,6 +1,6 @@
-"""AddRaftVoter (api key 80): adds a voter to the metadata quorum (KIP-853).
+"""Schemas of the AddRaftVoter API (key 80), which adds a voter to the metadata quorum (KIP-853).
 
-v1: adds the AckWhenCommitted field.
+Version 1 adds `ack_when_committed`.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from minikafka.protocol.types import (
 
 class AddRaftVoterRequest(Message, api_key=80, versions=(0, 1), flexible=0):
     cluster_id: String | None = ""
-    # maximum time to wait for the request to complete before returning
+    # The maximum time to wait for the request to complete before returning.
     timeout_ms: Int32 = 0
     voter_id: Int32 = 0
     voter_directory_id: Uuid = ZERO_UUID
     listeners: list[Listener] = FRESH
-    # when true, return a response after the new voter set is committed. Otherwise, return
-    # after the leader writes the changes locally
+    # When true, return a response after the new voter set is committed. Otherwise, return after the
+    # leader writes the changes locally.
     ack_when_committed: Annotated[Bool, since(1)] = True
 
 

@@ -1,4 +1,6 @@
-"""AllocateProducerIds (api key 67): gives a broker a block of producer ids (KIP-730)."""
+"""Schemas of the AllocateProducerIds API (key 67), which allocates a block of producer ids to a
+broker (KIP-730).
+"""
 
 from __future__ import annotations
 
@@ -13,6 +15,6 @@ class AllocateProducerIdsRequest(Message, api_key=67, versions=(0, 0), flexible=
 class AllocateProducerIdsResponse(Message, api_key=67, versions=(0, 0), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # first producer ID in this range, inclusive
+    # The first producer ID in this range, inclusive.
     producer_id_start: Int64 = 0
     producer_id_len: Int32 = 0

@@ -1,4 +1,4 @@
-"""AlterClientQuotas (api key 49): sets and removes quotas (KIP-546)."""
+"""Schemas of the AlterClientQuotas API (key 49), which sets and removes client quotas (KIP-546)."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ class AlterClientQuotasRequestEntryData(Struct):
 
 class EntityData(Struct):
     entity_type: String = ""
-    # name of the entity, or null if the default
+    # The name of the entity, or null for the default entity.
     entity_name: String | None = ""
 
 
 class OpData(Struct):
     key: String = ""
-    # value to set, otherwise ignored if the value is to be removed
+    # The value to set, which is ignored if the quota is removed.
     value: Float64 = 0.0
     remove: Bool = False
 

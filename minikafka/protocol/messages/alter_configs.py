@@ -1,5 +1,6 @@
-"""AlterConfigs (api key 33): replaces all configs of a resource; IncrementalAlterConfigs changes
-single ones.
+"""Schemas of the AlterConfigs API (key 33), which replaces all configs of a resource.
+
+IncrementalAlterConfigs changes individual keys instead.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from minikafka.protocol.types import FRESH, Bool, Int8, Int16, Int32, Message, S
 
 class AlterConfigsRequest(Message, api_key=33, versions=(0, 2), flexible=2):
     resources: list[AlterConfigsResource] = FRESH
-    # true if we should validate the request, but not change the configurations
+    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

@@ -1,7 +1,8 @@
-"""AlterPartition (api key 56): asks the controller to change a partition's ISR (KIP-497).
+"""Schemas of the AlterPartition API (key 56), which a partition leader uses to have the controller
+change the ISR (KIP-497).
 
-v2: adds TopicId field to replace TopicName field (KIP-841).
-v3: adds the NewIsrEpochs field and deprecates the NewIsr field (KIP-903).
+- Version 2 identifies topics by id instead of by name (KIP-841).
+- Version 3 replaces `new_isr` with a list that includes broker epochs (KIP-903).
 """
 
 from __future__ import annotations
@@ -38,18 +39,18 @@ class AlterPartitionRequestTopicData(Struct):
 class AlterPartitionRequestPartitionData(Struct):
     partition_index: Int32 = 0
     leader_epoch: Int32 = 0
-    # the ISR for this partition. Deprecated since version 3
+    # The ISR for this partition. Deprecated since version 3.
     new_isr: Annotated[list[Int32], until(2)] = FRESH
     new_isr_with_epochs: Annotated[list[BrokerState], since(3)] = FRESH
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise
+    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
     leader_recovery_state: Int8 = 0
-    # expected epoch of the partition which is being updated
+    # The expected epoch of the partition which is being updated.
     partition_epoch: Int32 = 0
 
 
 class BrokerState(Struct):
     broker_id: Int32 = 0
-    # epoch of the broker. It will be -1 if the epoch check is not supported
+    # The epoch of the broker. It will be -1 if the epoch check is not supported.
     broker_epoch: Int64 = -1
 
 
@@ -70,7 +71,7 @@ class AlterPartitionResponsePartitionData(Struct):
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     isr: list[Int32] = FRESH
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise
+    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
     leader_recovery_state: Annotated[Int8, ignorable] = 0
-    # current epoch for the partition for KRaft controllers
+    # The current epoch for the partition for KRaft controllers.
     partition_epoch: Int32 = 0

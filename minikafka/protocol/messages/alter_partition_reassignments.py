@@ -1,7 +1,7 @@
-"""AlterPartitionReassignments (api key 45): moves partitions to other replicas, or stops such
-moves (KIP-455).
+"""Schemas of the AlterPartitionReassignments API (key 45), which starts or cancels the reassignment
+of partitions to other replicas (KIP-455).
 
-v1: adds the ability to allow/disallow changing the replication factor as part of the request.
+Version 1 lets the client allow or forbid a change of the replication factor.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ class ReassignableTopic(Struct):
 
 class ReassignablePartition(Struct):
     partition_index: Int32 = 0
-    # replicas to place the partitions on, or null to cancel a pending reassignment for this
-    # partition
+    # The replicas to place the partitions on, or null to cancel a pending reassignment for this
+    # partition.
     replicas: list[Int32] | None = None
 
 

@@ -1,4 +1,6 @@
-"""AlterReplicaLogDirs (api key 34): moves replicas to other log directories of their broker."""
+"""Schemas of the AlterReplicaLogDirs API (key 34), which moves replicas between the log directories
+of a broker.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +8,7 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 
 class AlterReplicaLogDirsRequest(Message, api_key=34, versions=(1, 2), flexible=2):
-    # alterations to make for each directory
+    # The alterations to make for each directory.
     dirs: list[AlterReplicaLogDir] = FRESH
 
 

@@ -1,4 +1,6 @@
-"""AlterShareGroupOffsets (api key 91): sets the start offsets of an empty share group (KIP-932)."""
+"""Schemas of the AlterShareGroupOffsets API (key 91), which sets the start offsets of an empty
+share group (KIP-932).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""AlterUserScramCredentials (api key 51): sets and deletes SCRAM credentials (KIP-554)."""
+"""Schemas of the AlterUserScramCredentials API (key 51), which creates, replaces and deletes SCRAM
+credentials (KIP-554).
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""AssignReplicasToDirs (api key 73): tells the controller in which log directory each replica
-lies (KIP-858).
+"""Schemas of the AssignReplicasToDirs API (key 73), which reports to the controller which log
+directory holds each replica (KIP-858).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from minikafka.protocol.types import FRESH, ZERO_UUID, Int16, Int32, Int64, Mess
 class AssignReplicasToDirsRequest(Message, api_key=73, versions=(0, 0), flexible=0):
     broker_id: Int32 = 0
     broker_epoch: Int64 = -1
-    # directories to which replicas should be assigned
+    # The directories to which replicas should be assigned.
     directories: list[AssignReplicasToDirsRequestDirectoryData] = FRESH
 
 

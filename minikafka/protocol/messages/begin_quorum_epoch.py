@@ -1,6 +1,6 @@
-"""BeginQuorumEpoch (api key 53): tells KRaft voters of a new leader.
+"""Schemas of the BeginQuorumEpoch API (key 53), which announces a new leader to the KRaft voters.
 
-v1: adds flexible versions, voter key and leader endpoints (KIP-853).
+Version 1 is flexible, and adds the voter's key and the leader's endpoints (KIP-853).
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class BeginQuorumEpochResponseTopicData(Struct):
 class BeginQuorumEpochResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 

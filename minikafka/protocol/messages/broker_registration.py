@@ -1,5 +1,5 @@
-"""BrokerRegistration (api key 62): registers a broker's process with the active controller
-(KIP-631).
+"""Schemas of the BrokerRegistration API (key 62), which registers a broker process with the active
+controller (KIP-631).
 """
 
 from __future__ import annotations
@@ -28,15 +28,14 @@ class BrokerRegistrationRequest(Message, api_key=62, versions=(0, 4), flexible=0
     cluster_id: String = ""
     incarnation_id: Uuid = ZERO_UUID
     listeners: list[Listener] = FRESH
-    # features on this broker. Note: in v0-v3, features with MinSupportedVersion = 0 are
-    # omitted
+    # The features on this broker. Before version 4, features with minimum version 0 are omitted.
     features: list[Feature] = FRESH
     rack: String | None = ""
-    # if the required configurations for ZK migration are present, this value is set to true
+    # Whether the node is configured for a migration from ZooKeeper.
     is_migrating_zk_broker: Annotated[Bool, since(1)] = False
-    # log directories configured in this broker which are available
+    # The log directories configured in this broker which are available.
     log_dirs: Annotated[list[Uuid], since(2), ignorable] = FRESH
-    # epoch before a clean shutdown
+    # The epoch before a clean shutdown.
     previous_broker_epoch: Annotated[Int64, since(3), ignorable] = -1
 
 
@@ -56,5 +55,5 @@ class Feature(Struct):
 class BrokerRegistrationResponse(Message, api_key=62, versions=(0, 4), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
-    # broker's assigned epoch, or -1 if none was assigned
+    # The broker's assigned epoch, or -1 if none was assigned.
     broker_epoch: Int64 = -1

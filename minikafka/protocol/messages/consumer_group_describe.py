@@ -1,7 +1,7 @@
-"""ConsumerGroupDescribe (api key 69): tells state, members and assignments of consumer groups
-(KIP-848).
+"""Schemas of the ConsumerGroupDescribe API (key 69), which returns the state, members and
+assignments of consumer groups (KIP-848).
 
-v1: adds MemberType field (KIP-1099).
+Version 1 adds `member_type` (KIP-1099).
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class DescribedGroup(Struct):
     assignment_epoch: Int32 = 0
     assignor_name: String = ""
     members: list[Member] = FRESH
-    # 32-bit bitfield to represent authorized operations for this group
+    # A bit field of the operations that the client may perform on this group.
     authorized_operations: Int32 = -0x80000000
 
 
@@ -55,11 +55,11 @@ class Member(Struct):
     client_id: String = ""
     client_host: String = ""
     subscribed_topic_names: list[String] = FRESH
-    # the subscribed topic regex otherwise or null of not provided
+    # The subscribed topic regex, or null if there is none.
     subscribed_topic_regex: String | None = None
     assignment: Assignment = FRESH
     target_assignment: Assignment = FRESH
-    # -1 for unknown. 0 for classic member. +1 for consumer member
+    # 0 for a classic member, 1 for a consumer protocol member, or -1 if unknown.
     member_type: Annotated[Int8, since(1), ignorable] = -1
 
 

@@ -1,5 +1,7 @@
-"""ConsumerProtocolAssignment: what the leader of a classic consumer group assigns to a member; the
-bytes in SyncGroup, behind an int16 version. All versions are alike: they follow the subscription's.
+"""The schema of the assignment that the leader of a classic consumer group sends to a member.
+
+SyncGroup carries it as bytes, prefixed with an int16 version. All versions have the same fields,
+and their numbers follow those of the subscription.
 """
 
 from __future__ import annotations

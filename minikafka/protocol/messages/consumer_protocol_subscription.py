@@ -1,9 +1,11 @@
-"""ConsumerProtocolSubscription: what a member of a classic consumer group wants; the bytes in
-JoinGroup, behind an int16 version. Newer versions are read as far as the fields are known.
+"""The schema of the subscription of a member of a classic consumer group.
 
-v1: owned_partitions, for cooperative rebalancing (KIP-429).
-v2: generation_id tells whether owned_partitions are out of date.
-v3: rack_id, for rack-aware assignment (KIP-881).
+JoinGroup carries it as bytes, prefixed with an int16 version. Of a newer version, only the known
+fields are read.
+
+- Version 1 adds `owned_partitions` for cooperative rebalancing (KIP-429).
+- Version 2 adds `generation_id`, which shows whether `owned_partitions` is stale.
+- Version 3 adds `rack_id` for rack-aware assignment (KIP-881).
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""ControllerRegistration (api key 70): registers a controller with the active one (KIP-919)."""
+"""Schemas of the ControllerRegistration API (key 70), which registers a controller with the active
+controller (KIP-919).
+"""
 
 from __future__ import annotations
 
@@ -18,9 +20,9 @@ from minikafka.protocol.types import (
 
 class ControllerRegistrationRequest(Message, api_key=70, versions=(0, 0), flexible=0):
     controller_id: Int32 = 0
-    # controller incarnation ID, which is unique to each process run
+    # The controller incarnation ID, which is unique to each process run.
     incarnation_id: Uuid = ZERO_UUID
-    # set if the required configurations for ZK migration are present
+    # Whether the node is configured for a migration from ZooKeeper.
     zk_migration_ready: Bool = False
     listeners: list[Listener] = FRESH
     features: list[Feature] = FRESH

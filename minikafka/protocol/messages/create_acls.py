@@ -1,7 +1,7 @@
-"""CreateAcls (api key 30): adds access control entries.
+"""Schemas of the CreateAcls API (key 30), which creates ACLs.
 
-v1: adds resource pattern type.
-v3: adds user resource type.
+- Version 1 adds the resource pattern type.
+- Version 3 adds the resource type USER.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ class AclCreation(Struct):
     resource_pattern_type: Int8 = 3
     principal: String = ""
     host: String = ""
-    # operation type for the ACL (read, write, etc.)
+    # The operation type for the ACL (read, write, etc.).
     operation: Int8 = 0
-    # permission type for the ACL (allow, deny, etc.)
+    # The permission type for the ACL (allow, deny, etc.).
     permission_type: Int8 = 0
 
 

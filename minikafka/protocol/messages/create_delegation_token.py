@@ -1,6 +1,6 @@
-"""CreateDelegationToken (api key 38): issues a delegation token (KIP-48).
+"""Schemas of the CreateDelegationToken API (key 38), which issues a delegation token (KIP-48).
 
-v3: adds owner principal; adds token requester details.
+Version 3 adds the owner's principal to the request and the requester's to the response.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from minikafka.protocol.types import (
 
 
 class CreateDelegationTokenRequest(Message, api_key=38, versions=(1, 3), flexible=2):
-    # principal type of the owner of the token. If it's null it defaults to the token
-    # request principal
+    # The principal type of the owner of the token. If it's null it defaults to the token request
+    # principal.
     owner_principal_type: Annotated[String | None, since(3)] = ""
-    # principal name of the owner of the token. If it's null it defaults to the token
-    # request principal
+    # The principal name of the owner of the token. If it's null it defaults to the token request
+    # principal.
     owner_principal_name: Annotated[String | None, since(3)] = ""
     renewers: list[CreatableRenewers] = FRESH
-    # maximum lifetime of the token in milliseconds, or -1 to use the server side default
+    # The maximum lifetime of the token in milliseconds, or -1 to use the server side default.
     max_lifetime_ms: Int64 = 0
 
 

@@ -1,7 +1,6 @@
-"""CreatePartitions (api key 37): adds partitions to topics.
+"""Schemas of the CreatePartitions API (key 37), which adds partitions to existing topics.
 
-v3: may return a THROTTLING_QUOTA_EXCEEDED error in the response if the partitions creation is
-    throttled (KIP-599).
+Version 3 can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
 """
 
 from __future__ import annotations
@@ -12,8 +11,7 @@ from minikafka.protocol.types import FRESH, Bool, Int16, Int32, Message, String,
 class CreatePartitionsRequest(Message, api_key=37, versions=(0, 3), flexible=2):
     topics: list[CreatePartitionsTopic] = FRESH
     timeout_ms: Int32 = 0
-    # if true, then validate the request, but don't actually increase the number of
-    # partitions
+    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

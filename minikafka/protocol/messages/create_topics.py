@@ -1,9 +1,10 @@
-"""CreateTopics (api key 19): creates topics with partitions, placement and configs.
+"""Schemas of the CreateTopics API (key 19), which creates topics with the given partitions, replica
+assignments and configs.
 
-v4: -1 asks for the broker's default partition count and replication factor (KIP-464).
-v5: the response tells the configs of each topic (KIP-525).
-v6: THROTTLING_QUOTA_EXCEEDED may be returned (KIP-599).
-v7: the response tells topic ids (KIP-516).
+- Version 4 accepts -1 for the broker's default partition count and replication factor (KIP-464).
+- Version 5 returns the configs of each topic (KIP-525).
+- Version 6 can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+- Version 7 returns the topic ids (KIP-516).
 """
 
 from __future__ import annotations
@@ -30,19 +31,19 @@ from minikafka.protocol.types import (
 class CreateTopicsRequest(Message, api_key=19, versions=(2, 7), flexible=5):
     topics: list[CreatableTopic] = FRESH
     timeout_ms: Int32 = 60000
-    # if true, check that the topics can be created as specified, but don't create anything
+    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 
 class CreatableTopic(Struct):
     name: String = ""
-    # number of partitions to create in the topic, or -1 if we are either specifying a
-    # manual partition assignment or using the default partitions
+    # The number of partitions to create in the topic, or -1 for the default or with a manual
+    # replica assignment.
     num_partitions: Int32 = 0
-    # number of replicas to create for each partition in the topic, or -1 if we are either
-    # specifying a manual partition assignment or using the default replication factor
+    # The number of replicas to create for each partition in the topic, or -1 for the default or
+    # with a manual replica assignment.
     replication_factor: Int16 = 0
-    # manual partition assignment, or the empty array if we are using automatic assignment
+    # The manual partition assignment, or an empty array for automatic assignment.
     assignments: list[CreatableReplicaAssignment] = FRESH
     configs: list[CreatableTopicConfig] = FRESH
 
@@ -67,7 +68,7 @@ class CreatableTopicResult(Struct):
     topic_id: Annotated[Uuid, since(7), ignorable] = ZERO_UUID
     error_code: Int16 = 0
     error_message: Annotated[String | None, ignorable] = ""
-    # optional topic config error returned if configs are not returned in the response
+    # The optional topic config error returned if configs are not returned in the response.
     topic_config_error_code: Annotated[Int16, tag(0, 5), ignorable] = 0
     num_partitions: Annotated[Int32, since(5), ignorable] = -1
     replication_factor: Annotated[Int16, since(5), ignorable] = -1

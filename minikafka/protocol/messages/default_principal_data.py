@@ -1,4 +1,6 @@
-"""DefaultPrincipalData: a principal as a broker passes it on inside an Envelope."""
+"""The schema of the client's principal that a broker includes when it forwards a request in an
+Envelope.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""DeleteAcls (api key 31): removes the access control entries that match filters.
+"""Schemas of the DeleteAcls API (key 31), which deletes the ACLs that match the given filters.
 
-v1: adds the pattern type.
-v3: adds the user resource type.
+- Version 1 adds the resource pattern type.
+- Version 3 adds the resource type USER.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ class DeleteAclsRequest(Message, api_key=31, versions=(1, 3), flexible=2):
 
 class DeleteAclsFilter(Struct):
     resource_type_filter: Int8 = 0
-    # resource name, or null to match any resource name
+    # The resource name, or null to match any resource name.
     resource_name_filter: String | None = ""
     pattern_type_filter: Int8 = 3
-    # principal filter, or null to accept all principals
+    # The principal filter, or null to accept all principals.
     principal_filter: String | None = ""
-    # host filter, or null to accept all hosts
+    # The host filter, or null to accept all hosts.
     host_filter: String | None = ""
     operation: Int8 = 0
     permission_type: Int8 = 0

@@ -1,4 +1,4 @@
-"""DeleteGroups (api key 42): deletes empty groups."""
+"""Schemas of the DeleteGroups API (key 42), which deletes groups that have no members."""
 
 from __future__ import annotations
 

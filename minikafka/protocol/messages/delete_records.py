@@ -1,4 +1,6 @@
-"""DeleteRecords (api key 21): moves the start of a partition's log forward."""
+"""Schemas of the DeleteRecords API (key 21), which deletes old records by advancing a partition's
+log start offset.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ class DeleteRecordsTopic(Struct):
 
 class DeleteRecordsPartition(Struct):
     partition_index: Int32 = 0
-    # deletion offset. -1 means that records should be truncated to the high watermark
+    # The deletion offset. -1 means that records should be truncated to the high watermark.
     offset: Int64 = 0
 
 

@@ -1,4 +1,6 @@
-"""DeleteShareGroupOffsets (api key 92): deletes the offsets of a share group's topics (KIP-932)."""
+"""Schemas of the DeleteShareGroupOffsets API (key 92), which deletes a share group's offsets for
+the given topics (KIP-932).
+"""
 
 from __future__ import annotations
 

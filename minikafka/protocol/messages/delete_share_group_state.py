@@ -1,4 +1,6 @@
-"""DeleteShareGroupState (api key 86): deletes the stored state of share partitions (KIP-932)."""
+"""Schemas of the DeleteShareGroupState API (key 86), which deletes the stored state of share
+partitions (KIP-932).
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""DeleteTopics (api key 20): deletes topics by name or id.
+"""Schemas of the DeleteTopics API (key 20), which deletes topics by name or by id.
 
-v3: TOPIC_DELETION_DISABLED may be returned.
-v5: error messages; THROTTLING_QUOTA_EXCEEDED may be returned (KIP-599).
-v6: topics instead of topic_names: by name or by id (KIP-516).
+- Version 3 can return TOPIC_DELETION_DISABLED.
+- Version 5 adds error messages and can return THROTTLING_QUOTA_EXCEEDED (KIP-599).
+- Version 6 replaces `topic_names` with `topics`, which accepts names or ids (KIP-516).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from minikafka.protocol.types import (
 class DeleteTopicsRequest(Message, api_key=20, versions=(1, 6), flexible=4):
     topics: Annotated[list[DeleteTopicState], since(6)] = FRESH
     topic_names: Annotated[list[String], until(5), ignorable] = FRESH
-    # length of time in milliseconds to wait for the deletions to complete
+    # The length of time in milliseconds to wait for the deletions to complete.
     timeout_ms: Int32 = 0
 
 

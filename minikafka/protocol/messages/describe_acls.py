@@ -1,7 +1,7 @@
-"""DescribeAcls (api key 29): lists access control entries that match a filter.
+"""Schemas of the DescribeAcls API (key 29), which lists the ACLs that match a filter.
 
-v1: adds resource pattern type.
-v3: adds user resource type.
+- Version 1 adds the resource pattern type.
+- Version 3 adds the resource type USER.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Message, String,
 
 class DescribeAclsRequest(Message, api_key=29, versions=(1, 3), flexible=2):
     resource_type_filter: Int8 = 0
-    # resource name, or null to match any resource name
+    # The resource name, or null to match any resource name.
     resource_name_filter: String | None = ""
     pattern_type_filter: Int8 = 3
-    # principal to match, or null to match any principal
+    # The principal to match, or null to match any principal.
     principal_filter: String | None = ""
-    # host to match, or null to match any host
+    # The host to match, or null to match any host.
     host_filter: String | None = ""
     operation: Int8 = 0
     permission_type: Int8 = 0

@@ -1,4 +1,6 @@
-"""DescribeClientQuotas (api key 48): lists quotas that match a filter (KIP-546)."""
+"""Schemas of the DescribeClientQuotas API (key 48), which lists the client quotas that match a
+filter (KIP-546).
+"""
 
 from __future__ import annotations
 
@@ -22,9 +24,9 @@ class DescribeClientQuotasRequest(Message, api_key=48, versions=(0, 1), flexible
 
 class ComponentData(Struct):
     entity_type: String = ""
-    # how to match the entity {0 = exact name, 1 = default name, 2 = any specified name}
+    # How to match the entity: 0 by exact name, 1 the default entity, and 2 any named entity.
     match_type: Int8 = 0
-    # string to match against, or null if unused for the match type
+    # The string to match against, or null if unused for the match type.
     match: String | None = ""
 
 
@@ -42,7 +44,7 @@ class EntryData(Struct):
 
 class EntityData(Struct):
     entity_type: String = ""
-    # entity name, or null if the default
+    # The name of the entity, or null for the default entity.
     entity_name: String | None = ""
 
 

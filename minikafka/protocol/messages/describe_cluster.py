@@ -1,9 +1,9 @@
-"""DescribeCluster (api key 60): tells cluster id, controller and brokers, or the controllers
-(KIP-700, KIP-919).
+"""Schemas of the DescribeCluster API (key 60), which returns the cluster id and either the brokers
+or the controllers (KIP-700, KIP-919).
 
-v1: endpoint_type asks brokers or controllers; MISMATCHED_ENDPOINT_TYPE and
-    UNSUPPORTED_ENDPOINT_TYPE may be returned.
-v2: fenced brokers on request (KIP-1073).
+- Version 1 adds `endpoint_type` to choose between brokers and controllers, and can return
+  MISMATCHED_ENDPOINT_TYPE and UNSUPPORTED_ENDPOINT_TYPE.
+- Version 2 can include fenced brokers (KIP-1073).
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class DescribeClusterResponse(Message, api_key=60, versions=(0, 2), flexible=0):
     cluster_id: String = ""
     controller_id: Int32 = -1
     brokers: list[DescribeClusterBroker] = FRESH
-    # 32-bit bitfield to represent authorized operations for this cluster
+    # A bit field of the operations that the client may perform on this cluster.
     cluster_authorized_operations: Int32 = -0x80000000
 
 
@@ -35,6 +35,6 @@ class DescribeClusterBroker(Struct):
     broker_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # rack of the broker, or null if it has not been assigned to a rack
+    # The rack of the broker, or null if it has not been assigned to a rack.
     rack: String | None = None
     is_fenced: Annotated[Bool, since(2)] = False

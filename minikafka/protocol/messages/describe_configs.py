@@ -1,8 +1,8 @@
-"""DescribeConfigs (api key 32): tells configs of topics, brokers and other resources, and where
-they come from.
+"""Schemas of the DescribeConfigs API (key 32), which returns the configs of topics, brokers and
+other resources, with the source of each value.
 
-v1: config_source and, on request, synonyms replace is_default (KIP-226).
-v3: types and, on request, documentation (KIP-569).
+- Version 1 replaces `is_default` with `config_source` and optional synonyms (KIP-226).
+- Version 3 adds each key's type and, optionally, its documentation (KIP-569).
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class DescribeConfigsRequest(Message, api_key=32, versions=(1, 4), flexible=4):
 class DescribeConfigsResource(Struct):
     resource_type: Int8 = 0
     resource_name: String = ""
-    # configuration keys to list, or null to list all configuration keys
+    # The configuration keys to list, or null to list all configuration keys.
     configuration_keys: list[String] | None = FRESH
 
 

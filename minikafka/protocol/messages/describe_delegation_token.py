@@ -1,6 +1,6 @@
-"""DescribeDelegationToken (api key 41): lists delegation tokens.
+"""Schemas of the DescribeDelegationToken API (key 41), which lists delegation tokens.
 
-v3: adds token requester into the response.
+Version 3 adds the token's requester to the response.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class DescribedDelegationToken(Struct):
     token_requester_principal_name: Annotated[String, since(3)] = ""
     issue_timestamp: Int64 = 0
     expiry_timestamp: Int64 = 0
-    # token maximum timestamp length in milliseconds
+    # The time in milliseconds after which the token can no longer be renewed.
     max_timestamp: Int64 = 0
     token_id: String = ""
     hmac: Bytes = b""

@@ -1,8 +1,9 @@
-"""DescribeGroups (api key 15): tells state, members and assignments of classic groups.
+"""Schemas of the DescribeGroups API (key 15), which returns the state, members and assignments of
+classic groups.
 
-v3: authorized operations on request (KIP-430).
-v4: group_instance_id (KIP-345).
-v6: GROUP_ID_NOT_FOUND for an unknown group, which was shown as dead before (KIP-1043).
+- Version 3 can include the authorized operations (KIP-430).
+- Version 4 adds `group_instance_id` (KIP-345).
+- Version 6 returns GROUP_ID_NOT_FOUND for an unknown group, instead of the state Dead (KIP-1043).
 """
 
 from __future__ import annotations
@@ -38,12 +39,12 @@ class DescribedGroup(Struct):
     error_message: Annotated[String | None, since(6)] = None
     group_id: String = ""
     group_state: String = ""
-    # group protocol type, or the empty string
+    # The group protocol type, or the empty string.
     protocol_type: String = ""
-    # group protocol data, or the empty string
+    # The group protocol data, or the empty string.
     protocol_data: String = ""
     members: list[DescribedGroupMember] = FRESH
-    # 32-bit bitfield to represent authorized operations for this group
+    # A bit field of the operations that the client may perform on this group.
     authorized_operations: Annotated[Int32, since(3)] = -0x80000000
 
 

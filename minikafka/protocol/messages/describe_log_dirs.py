@@ -1,8 +1,9 @@
-"""DescribeLogDirs (api key 35): tells log directories, their space and the replicas in them.
+"""Schemas of the DescribeLogDirs API (key 35), which returns a broker's log directories with their
+disk space and replicas.
 
-v3: adds the top-level ErrorCode field.
-v4: adds the TotalBytes and UsableBytes fields.
-v5: adds IsCordoned field.
+- Version 3 adds a top-level `error_code`.
+- Version 4 adds `total_bytes` and `usable_bytes`.
+- Version 5 adds `is_cordoned`.
 """
 
 from __future__ import annotations
@@ -55,9 +56,9 @@ class DescribeLogDirsTopic(Struct):
 class DescribeLogDirsPartition(Struct):
     partition_index: Int32 = 0
     partition_size: Int64 = 0
-    # lag of the log's LEO w.r.t. partition's HW (if it is the current log for the
-    # partition) or current replica's LEO (if it is the future log for the partition)
+    # How far the log end offset is behind the high watermark or, for a future log, behind the
+    # current log's end offset.
     offset_lag: Int64 = 0
-    # true if this log is created by AlterReplicaLogDirsRequest and will replace the current
-    # log of the replica in the future
+    # True if this log is created by AlterReplicaLogDirsRequest and will replace the current log of
+    # the replica in the future.
     is_future_key: Bool = False

@@ -1,4 +1,6 @@
-"""DescribeProducers (api key 61): tells the producers that a partition knows (KIP-664)."""
+"""Schemas of the DescribeProducers API (key 61), which returns the active producers of partitions
+(KIP-664).
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ class DescribeProducersRequest(Message, api_key=61, versions=(0, 0), flexible=0)
 
 class TopicRequest(Struct):
     name: String = ""
-    # indexes of the partitions to list producers for
+    # The indexes of the partitions to list producers for.
     partition_indexes: list[Int32] = FRESH
 
 
@@ -28,7 +30,7 @@ class TopicResponse(Struct):
 class PartitionResponse(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # partition error message, which may be null if no additional details are available
+    # The partition error message, which may be null if no additional details are available.
     error_message: String | None = None
     active_producers: list[ProducerState] = FRESH
 
@@ -38,6 +40,6 @@ class ProducerState(Struct):
     producer_epoch: Int32 = 0
     last_sequence: Int32 = -1
     last_timestamp: Int64 = -1
-    # current epoch of the producer group
+    # The current epoch of the transaction coordinator.
     coordinator_epoch: Int32 = 0
     current_txn_start_offset: Int64 = -1

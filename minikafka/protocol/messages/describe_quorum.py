@@ -1,7 +1,8 @@
-"""DescribeQuorum (api key 55): tells leader, voters and observers of the metadata quorum.
+"""Schemas of the DescribeQuorum API (key 55), which returns the leader, voters and observers of the
+metadata quorum.
 
-v1: when replicas last fetched and were last caught up (KIP-836).
-v2: error messages, directory ids and the nodes' endpoints (KIP-853).
+- Version 1 adds the times at which each replica last fetched and last caught up (KIP-836).
+- Version 2 adds error messages, directory ids and the nodes' endpoints (KIP-853).
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class DescribeQuorumResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
     error_message: Annotated[String | None, since(2), ignorable] = ""
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     high_watermark: Int64 = 0
@@ -64,14 +65,12 @@ class DescribeQuorumResponsePartitionData(Struct):
 class ReplicaState(Struct):
     replica_id: Int32 = 0
     replica_directory_id: Annotated[Uuid, since(2)] = ZERO_UUID
-    # last known log end offset of the follower or -1 if it is unknown
+    # The last known log end offset of the follower or -1 if it is unknown.
     log_end_offset: Int64 = 0
-    # last known leader wall clock time time when a follower fetched from the leader. This
-    # is reported as -1 both for the current leader or if it is unknown for a voter
+    # The leader's time at the follower's last fetch, or -1 for the leader itself or if unknown.
     last_fetch_timestamp: Annotated[Int64, since(1), ignorable] = -1
-    # leader wall clock append time of the offset for which the follower made the most
-    # recent fetch request. This is reported as the current time for the leader and -1 if
-    # unknown for a voter
+    # The leader's time when the follower was last caught up, the current time for the leader
+    # itself, or -1 if unknown.
     last_caught_up_timestamp: Annotated[Int64, since(1), ignorable] = -1
 
 

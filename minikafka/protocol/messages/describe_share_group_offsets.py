@@ -1,6 +1,7 @@
-"""DescribeShareGroupOffsets (api key 90): tells the start offsets of share groups (KIP-932).
+"""Schemas of the DescribeShareGroupOffsets API (key 90), which returns the start offsets of share
+groups (KIP-932).
 
-v1: introduces Lag in the response (KIP-1226).
+Version 1 adds `lag` to the response (KIP-1226).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ class DescribeShareGroupOffsetsRequest(Message, api_key=90, versions=(0, 1), fle
 
 class DescribeShareGroupOffsetsRequestGroup(Struct):
     group_id: String = ""
-    # topics to describe offsets for, or null for all topic-partitions
+    # The topics to describe offsets for, or null for all topic-partitions.
     topics: list[DescribeShareGroupOffsetsRequestTopic] | None = FRESH
 
 

@@ -1,4 +1,6 @@
-"""DescribeTopicPartitions (api key 75): describes topics page by page (KIP-966)."""
+"""Schemas of the DescribeTopicPartitions API (key 75), which describes topics and their partitions
+with pagination (KIP-966).
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ from minikafka.protocol.types import (
 class DescribeTopicPartitionsRequest(Message, api_key=75, versions=(0, 0), flexible=0):
     topics: list[TopicRequest] = FRESH
     response_partition_limit: Int32 = 2000
-    # first topic and partition index to fetch details for
+    # The first topic and partition index to fetch details for.
     cursor: Cursor | None = None
 
 
@@ -37,7 +39,7 @@ class Cursor(Struct):
 class DescribeTopicPartitionsResponse(Message, api_key=75, versions=(0, 0), flexible=0):
     throttle_time_ms: Annotated[Int32, ignorable] = 0
     topics: list[DescribeTopicPartitionsResponseTopic] = FRESH
-    # next topic and partition index to fetch details for
+    # The next topic and partition index to fetch details for.
     next_cursor: Cursor | None = None
 
 
@@ -47,7 +49,7 @@ class DescribeTopicPartitionsResponseTopic(Struct):
     topic_id: Annotated[Uuid, ignorable] = ZERO_UUID
     is_internal: Annotated[Bool, ignorable] = False
     partitions: list[DescribeTopicPartitionsResponsePartition] = FRESH
-    # 32-bit bitfield to represent authorized operations for this topic
+    # A bit field of the operations that the client may perform on this topic.
     topic_authorized_operations: Int32 = -0x80000000
 
 
@@ -57,7 +59,7 @@ class DescribeTopicPartitionsResponsePartition(Struct):
     leader_id: Int32 = 0
     leader_epoch: Annotated[Int32, ignorable] = -1
     replica_nodes: list[Int32] = FRESH
-    # set of nodes that are in sync with the leader for this partition
+    # The set of nodes that are in sync with the leader for this partition.
     isr_nodes: list[Int32] = FRESH
     eligible_leader_replicas: list[Int32] | None = None
     last_known_elr: list[Int32] | None = None

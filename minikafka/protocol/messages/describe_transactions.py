@@ -1,5 +1,5 @@
-"""DescribeTransactions (api key 65): tells the state of transactions by transactional id
-(KIP-664).
+"""Schemas of the DescribeTransactions API (key 65), which returns the transaction state of the
+given transactional ids (KIP-664).
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Int64, Message, String
 
 
 class DescribeTransactionsRequest(Message, api_key=65, versions=(0, 0), flexible=0):
-    # array of transactionalIds to include in describe results. If empty, then no results
-    # will be returned
+    # The array of transactionalIds to include in describe results. If empty, then no results will
+    # be returned.
     transactional_ids: list[String] = FRESH
 
 
@@ -26,9 +26,8 @@ class TransactionState(Struct):
     transaction_start_time_ms: Int64 = 0
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # set of partitions included in the current transaction (if active). When a transaction
-    # is preparing to commit or abort, this will include only partitions which do not have
-    # markers
+    # The set of partitions included in the current transaction (if active). When a transaction is
+    # preparing to commit or abort, this will include only partitions which do not have markers.
     topics: list[TopicData] = FRESH
 
 

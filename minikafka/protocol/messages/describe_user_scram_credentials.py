@@ -1,4 +1,6 @@
-"""DescribeUserScramCredentials (api key 50): tells which SCRAM credentials users have (KIP-554)."""
+"""Schemas of the DescribeUserScramCredentials API (key 50), which lists the SCRAM credentials of
+users (KIP-554).
+"""
 
 from __future__ import annotations
 
@@ -6,7 +8,7 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Message, String,
 
 
 class DescribeUserScramCredentialsRequest(Message, api_key=50, versions=(0, 0), flexible=0):
-    # users to describe, or null/empty to describe all users
+    # The users to describe, or null/empty to describe all users.
     users: list[UserName] | None = FRESH
 
 

@@ -1,7 +1,8 @@
-"""EndQuorumEpoch (api key 54): tells KRaft voters that the leader resigns.
+"""Schemas of the EndQuorumEpoch API (key 54), which notifies the KRaft voters that the leader is
+resigning.
 
-v1: adds flexible versions, replaces preferred successors with preferred candidates and adds
-    leader endpoints (KIP-853).
+Version 1 is flexible, replaces preferred successors with preferred candidates, and adds the
+leader's endpoints (KIP-853).
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ class EndQuorumEpochResponseTopicData(Struct):
 class EndQuorumEpochResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 

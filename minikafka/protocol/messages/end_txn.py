@@ -1,8 +1,8 @@
-"""EndTxn (api key 26): commits or aborts a transaction.
+"""Schemas of the EndTxn API (key 26), which commits or aborts a transaction.
 
-v2: adds the support for new error code PRODUCER_FENCED.
-v4: adds support for new error code TRANSACTION_ABORTABLE (KIP-890).
-v5: enables bumping epoch on every transaction (KIP-890 Part 2).
+- Version 2 can return PRODUCER_FENCED.
+- Version 4 can return TRANSACTION_ABORTABLE (KIP-890).
+- Version 5 increments the producer epoch with every transaction (KIP-890 part 2).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ class EndTxnRequest(Message, api_key=26, versions=(0, 5), flexible=3):
     transactional_id: String = ""
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # true if the transaction was committed, false if it was aborted
+    # True if the transaction was committed, false if it was aborted.
     committed: Bool = False
 
 

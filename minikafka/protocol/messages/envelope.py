@@ -1,5 +1,5 @@
-"""Envelope (api key 58): carries a client's request from a broker to the active controller
-(KIP-590).
+"""Schemas of the Envelope API (key 58), which a broker uses to forward a client's request to the
+active controller (KIP-590).
 """
 
 from __future__ import annotations

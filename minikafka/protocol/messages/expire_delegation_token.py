@@ -1,4 +1,6 @@
-"""ExpireDelegationToken (api key 40): ends a delegation token."""
+"""Schemas of the ExpireDelegationToken API (key 40), which expires a delegation token or shortens
+its lifetime.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +14,6 @@ class ExpireDelegationTokenRequest(Message, api_key=40, versions=(1, 2), flexibl
 
 class ExpireDelegationTokenResponse(Message, api_key=40, versions=(1, 2), flexible=2):
     error_code: Int16 = 0
-    # timestamp in milliseconds at which this token expires
+    # The timestamp in milliseconds at which this token expires.
     expiry_timestamp_ms: Int64 = 0
     throttle_time_ms: Int32 = 0

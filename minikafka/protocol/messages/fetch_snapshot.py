@@ -1,6 +1,6 @@
-"""FetchSnapshot (api key 59): reads a chunk of a metadata snapshot (KIP-630).
+"""Schemas of the FetchSnapshot API (key 59), which reads a chunk of a metadata snapshot (KIP-630).
 
-v1: adds replica directory id (KIP-853).
+Version 1 adds the replica's directory id (KIP-853).
 """
 
 from __future__ import annotations
@@ -26,8 +26,7 @@ from minikafka.protocol.types import (
 
 
 class FetchSnapshotRequest(Message, api_key=59, versions=(0, 1), flexible=0):
-    # clusterId if known, this is used to validate metadata fetches prior to broker
-    # registration
+    # The cluster id if it is known, which validates metadata fetches before a broker registers.
     cluster_id: Annotated[String | None, tag(0, 0)] = None
     replica_id: Int32 = -1
     max_bytes: Int32 = 0x7FFFFFFF
@@ -71,12 +70,12 @@ class FetchSnapshotResponsePartitionSnapshot(Struct):
     current_leader: Annotated[LeaderIdAndEpoch | None, tag(0, 0), never_null] = None
     size: Int64 = 0
     position: Int64 = 0
-    # snapshot data in records format which may not be aligned on an offset boundary
+    # The snapshot data in records format which may not be aligned on an offset boundary.
     unaligned_records: Records = b""
 
 
 class LeaderIdAndEpoch(Struct):
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 

@@ -1,10 +1,11 @@
-"""FindCoordinator (api key 10): finds the broker that coordinates a group, transactional id or
-share partition.
+"""Schemas of the FindCoordinator API (key 10), which finds the broker that coordinates a group, a
+transactional id or a share partition.
 
-v1: key_type.
-v4: several keys at once (KIP-699).
-v5: TRANSACTION_ABORTABLE may be returned (KIP-890).
-v6: key type 2 for share groups, the key being `groupId:topicId:partition` (KIP-932).
+- Version 1 adds `key_type`.
+- Version 4 looks up several keys in one request (KIP-699).
+- Version 5 can return TRANSACTION_ABORTABLE (KIP-890).
+- Version 6 adds key type 2 for share partitions, whose key is `groupId:topicId:partition`
+  (KIP-932).
 """
 
 from __future__ import annotations

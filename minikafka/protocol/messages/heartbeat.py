@@ -1,6 +1,7 @@
-"""Heartbeat (api key 12): keeps a member of a classic group alive, tells it of rebalances.
+"""Schemas of the Heartbeat API (key 12), which keeps a member of a classic group alive and notifies
+it of rebalances.
 
-v3: group_instance_id (KIP-345).
+Version 3 adds `group_instance_id` (KIP-345).
 """
 
 from __future__ import annotations

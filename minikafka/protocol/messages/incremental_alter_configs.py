@@ -1,5 +1,5 @@
-"""IncrementalAlterConfigs (api key 44): sets, deletes, appends to or subtracts from single
-configs (KIP-339).
+"""Schemas of the IncrementalAlterConfigs API (key 44), which sets, deletes, appends to or subtracts
+from individual configs (KIP-339).
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from minikafka.protocol.types import FRESH, Bool, Int8, Int16, Int32, Message, S
 
 class IncrementalAlterConfigsRequest(Message, api_key=44, versions=(0, 1), flexible=1):
     resources: list[AlterConfigsResource] = FRESH
-    # true if we should validate the request, but not change the configurations
+    # Whether to only validate the request, without changing anything.
     validate_only: Bool = False
 
 

@@ -1,4 +1,6 @@
-"""InitializeShareGroupState (api key 83): starts the stored state of share partitions (KIP-932)."""
+"""Schemas of the InitializeShareGroupState API (key 83), which creates the stored state of share
+partitions (KIP-932).
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ class InitializeStateData(Struct):
 class PartitionData(Struct):
     partition: Int32 = 0
     state_epoch: Int32 = 0
-    # share-partition start offset, or -1 if the start offset is not being initialized
+    # The share-partition start offset, or -1 if the start offset is not being initialized.
     start_offset: Int64 = 0
 
 

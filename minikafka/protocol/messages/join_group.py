@@ -1,11 +1,14 @@
-"""JoinGroup (api key 11): enters a classic group, or its next generation.
+"""Schemas of the JoinGroup API (key 11), which a member uses to join a classic group or to rejoin
+it during a rebalance.
 
-v1: rebalance_timeout_ms apart from the session timeout (KIP-62).
-v4: a new member is sent back once, with a member id to join with (KIP-394).
-v5: group_instance_id: static members keep their place across restarts (KIP-345).
-v7: the response tells protocol_type (KIP-559).
-v8: reason (KIP-800).
-v9: skip_assignment: a static leader that returns need not assign anew (KIP-814).
+- Version 1 separates `rebalance_timeout_ms` from the session timeout (KIP-62).
+- Version 4 makes a new member retry with the member id that the coordinator assigns (KIP-394).
+- Version 5 adds `group_instance_id`, so that static members keep their membership across restarts
+  (KIP-345).
+- Version 7 returns `protocol_type` (KIP-559).
+- Version 8 adds `reason` (KIP-800).
+- Version 9 adds `skip_assignment`, so that a returning static leader need not reassign partitions
+  (KIP-814).
 """
 
 from __future__ import annotations
@@ -29,15 +32,14 @@ from minikafka.protocol.types import (
 
 class JoinGroupRequest(Message, api_key=11, versions=(0, 9), flexible=6):
     group_id: String = ""
-    # coordinator considers the consumer dead if it receives no heartbeat after this timeout
-    # in milliseconds
+    # The time in milliseconds without a heartbeat after which the coordinator removes the member.
     session_timeout_ms: Int32 = 0
-    # maximum time in milliseconds that the coordinator will wait for each member to rejoin
-    # when rebalancing the group
+    # The maximum time in milliseconds that the coordinator will wait for each member to rejoin when
+    # rebalancing the group.
     rebalance_timeout_ms: Annotated[Int32, since(1), ignorable] = -1
     member_id: String = ""
     group_instance_id: Annotated[String | None, since(5)] = None
-    # unique name the for class of protocols implemented by the group we want to join
+    # The type of protocol that the group uses, such as "consumer".
     protocol_type: String = ""
     protocols: list[JoinGroupRequestProtocol] = FRESH
     reason: Annotated[String | None, since(8), ignorable] = None

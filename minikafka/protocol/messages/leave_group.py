@@ -1,7 +1,7 @@
-"""LeaveGroup (api key 13): takes members out of a classic group.
+"""Schemas of the LeaveGroup API (key 13), which removes members from a classic group.
 
-v3: several members at once, each by member id and group instance id (KIP-345).
-v5: reason (KIP-800).
+- Version 3 removes several members in one request, by member id and group instance id (KIP-345).
+- Version 5 adds `reason` (KIP-800).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""ListConfigResources (api key 74): lists resources that have configs.
+"""Schemas of the ListConfigResources API (key 74), which lists the resources that have configs.
 
-v0: only client metrics subscriptions; the api was named ListClientMetricsResources.
-v1: resource_types, all if empty (KIP-1142).
+- Version 0 was named ListClientMetricsResources and lists only client metrics subscriptions.
+- Version 1 adds `resource_types`, where an empty list selects all types (KIP-1142).
 """
 
 from __future__ import annotations
@@ -22,8 +22,7 @@ from minikafka.protocol.types import (
 
 
 class ListConfigResourcesRequest(Message, api_key=74, versions=(0, 1), flexible=0):
-    # list of resource type. If the list is empty, it uses default supported config resource
-    # types
+    # The resource types to list, or an empty array for all supported types.
     resource_types: Annotated[list[Int8], since(1)] = FRESH
 
 

@@ -1,8 +1,8 @@
-"""ListGroups (api key 16): lists the groups that a broker coordinates.
+"""Schemas of the ListGroups API (key 16), which lists the groups that a broker coordinates.
 
-v1: adds the throttle time.
-v4: adds the StatesFilter field (KIP-518).
-v5: adds the TypesFilter field (KIP-848).
+- Version 1 adds the throttle time.
+- Version 4 adds `states_filter` (KIP-518).
+- Version 5 adds `types_filter` (KIP-848).
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 
 class ListGroupsRequest(Message, api_key=16, versions=(0, 5), flexible=3):
-    # states of the groups we want to list. If empty, all groups are returned with their
-    # state
+    # The states of the groups to list, or an empty array for all groups.
     states_filter: Annotated[list[String], since(4)] = FRESH
-    # types of the groups we want to list. If empty, all groups are returned with their type
+    # The types of the groups to list, or an empty array for all groups.
     types_filter: Annotated[list[String], since(5)] = FRESH
 
 

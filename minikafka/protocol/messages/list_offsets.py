@@ -1,14 +1,22 @@
-"""ListOffsets (api key 2): finds the offset of a timestamp, or of the log's start or end.
+"""Schemas of the ListOffsets API (key 2), which finds the offset for a timestamp, or the start or
+end offset of a log.
 
-Special timestamps: -1 the end, -2 the start, -3 the largest timestamp (v7, KIP-734), -4 the start
-of what is stored locally (v8, KIP-405), -5 the last offset in tiered storage (v9, KIP-1005), -6 the
-first that is not there yet (v11, KIP-1023).
+These timestamps have a special meaning:
 
-v1: one offset per partition, with its timestamp.
-v2: isolation_level.
-v4: current_leader_epoch fences askers with stale metadata (KIP-320).
-v5: OFFSET_NOT_AVAILABLE may be returned.
-v10: timeout_ms, for timestamps that are looked up in tiered storage (KIP-1075).
+- -1: the end of the log
+- -2: the start of the log
+- -3: the record with the largest timestamp (version 7, KIP-734)
+- -4: the first offset in local storage (version 8, KIP-405)
+- -5: the last offset in tiered storage (version 9, KIP-1005)
+- -6: the first offset that is not in tiered storage yet (version 11, KIP-1023)
+
+The versions differ as follows:
+
+- Version 1 returns one offset per partition, with its timestamp.
+- Version 2 adds `isolation_level`.
+- Version 4 adds `current_leader_epoch`, which fences clients with stale metadata (KIP-320).
+- Version 5 can return OFFSET_NOT_AVAILABLE.
+- Version 10 adds `timeout_ms` for lookups in tiered storage (KIP-1075).
 """
 
 from __future__ import annotations
@@ -30,13 +38,13 @@ from minikafka.protocol.types import (
 
 
 class ListOffsetsRequest(Message, api_key=2, versions=(1, 11), flexible=6):
-    # broker ID of the requester, or -1 if this request is being made by a normal consumer
+    # The broker ID of the requester, or -1 if this request is being made by a normal consumer.
     replica_id: Int32 = 0
-    # this setting controls the visibility of transactional records
+    # 0 for read_uncommitted, or 1 for read_committed.
     isolation_level: Annotated[Int8, since(2)] = 0
     topics: list[ListOffsetsTopic] = FRESH
-    # timeout to await a response in milliseconds for requests that require reading from
-    # remote storage for topics enabled with tiered storage
+    # The timeout to await a response in milliseconds for requests that require reading from remote
+    # storage for topics enabled with tiered storage.
     timeout_ms: Annotated[Int32, since(10), ignorable] = 0
 
 

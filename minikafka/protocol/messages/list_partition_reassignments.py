@@ -1,4 +1,6 @@
-"""ListPartitionReassignments (api key 46): lists partition moves that are under way (KIP-455)."""
+"""Schemas of the ListPartitionReassignments API (key 46), which lists the partition reassignments
+that are in progress (KIP-455).
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ from minikafka.protocol.types import FRESH, Int16, Int32, Message, String, Struc
 
 class ListPartitionReassignmentsRequest(Message, api_key=46, versions=(0, 0), flexible=0):
     timeout_ms: Int32 = 60000
-    # topics to list partition reassignments for, or null to list everything
+    # The topics to list partition reassignments for, or null to list everything.
     topics: list[ListPartitionReassignmentsTopics] | None = None
 
 

@@ -1,16 +1,17 @@
-"""Metadata (api key 3): tells brokers, topics, partitions and their leaders.
+"""Schemas of the Metadata API (key 3), which returns the brokers, topics, partitions and partition
+leaders.
 
-v1: a null topics array asks for all topics, an empty one for none (in v0 empty means all); racks,
-    the controller's id, and which topics are internal.
-v2: cluster_id.
-v4: allow_auto_topic_creation; before, it was always allowed.
-v5: offline_replicas of each partition.
-v7: leader_epoch of each partition (KIP-320).
-v8: authorized operations of cluster and topics on request (KIP-430).
-v10: topic ids in the response (KIP-516).
-v11: cluster_authorized_operations moves to DescribeCluster (KIP-700).
-v12: topics may be asked for by id.
-v13: a top-level error_code, for REBOOTSTRAP_REQUIRED (KIP-1102).
+- Version 1 uses a null list to request all topics and an empty list for none, whereas version 0
+  uses an empty list for all. It also returns racks, the controller's id and `is_internal`.
+- Version 2 adds `cluster_id`.
+- Version 4 adds `allow_auto_topic_creation`, which earlier versions always allow.
+- Version 5 adds each partition's `offline_replicas`.
+- Version 7 adds each partition's `leader_epoch` (KIP-320).
+- Version 8 can include the authorized operations for the cluster and topics (KIP-430).
+- Version 10 returns topic ids (KIP-516).
+- Version 11 moves `cluster_authorized_operations` to DescribeCluster (KIP-700).
+- Version 12 allows topics to be requested by id.
+- Version 13 adds a top-level `error_code` for REBOOTSTRAP_REQUIRED (KIP-1102).
 """
 
 from __future__ import annotations
@@ -36,8 +37,7 @@ from minikafka.protocol.types import (
 
 class MetadataRequest(Message, api_key=3, versions=(0, 13), flexible=9):
     topics: Annotated[list[MetadataRequestTopic] | None, null_since(1)] = FRESH
-    # if this is true, the broker may auto-create topics that we requested which do not
-    # already exist, if it is configured to do so
+    # Whether the broker may create missing topics, if automatic topic creation is enabled.
     allow_auto_topic_creation: Annotated[Bool, since(4)] = True
     include_cluster_authorized_operations: Annotated[Bool, since(8), until(10)] = False
     include_topic_authorized_operations: Annotated[Bool, since(8)] = False
@@ -54,7 +54,7 @@ class MetadataResponse(Message, api_key=3, versions=(0, 13), flexible=9):
     cluster_id: Annotated[String | None, since(2), ignorable] = None
     controller_id: Annotated[Int32, since(1), ignorable] = -1
     topics: list[MetadataResponseTopic] = FRESH
-    # 32-bit bitfield to represent authorized operations for this cluster
+    # A bit field of the operations that the client may perform on this cluster.
     cluster_authorized_operations: Annotated[Int32, since(8), until(10)] = -0x80000000
     error_code: Annotated[Int16, since(13), ignorable] = 0
 
@@ -63,7 +63,7 @@ class MetadataResponseBroker(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # rack of the broker, or null if it has not been assigned to a rack
+    # The rack of the broker, or null if it has not been assigned to a rack.
     rack: Annotated[String | None, since(1), ignorable] = None
 
 
@@ -73,7 +73,7 @@ class MetadataResponseTopic(Struct):
     topic_id: Annotated[Uuid, since(10), ignorable] = ZERO_UUID
     is_internal: Annotated[Bool, since(1), ignorable] = False
     partitions: list[MetadataResponsePartition] = FRESH
-    # 32-bit bitfield to represent authorized operations for this topic
+    # A bit field of the operations that the client may perform on this topic.
     topic_authorized_operations: Annotated[Int32, since(8)] = -0x80000000
 
 
@@ -83,6 +83,6 @@ class MetadataResponsePartition(Struct):
     leader_id: Int32 = 0
     leader_epoch: Annotated[Int32, since(7), ignorable] = -1
     replica_nodes: list[Int32] = FRESH
-    # set of nodes that are in sync with the leader for this partition
+    # The set of nodes that are in sync with the leader for this partition.
     isr_nodes: list[Int32] = FRESH
     offline_replicas: Annotated[list[Int32], since(5), ignorable] = FRESH

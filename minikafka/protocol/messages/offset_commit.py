@@ -1,11 +1,12 @@
-"""OffsetCommit (api key 8): stores a group's consumed offsets.
+"""Schemas of the OffsetCommit API (key 8), which stores the offsets that a group has consumed.
 
-v2: retention_time_ms for all of them.
-v5: the broker's configuration alone decides on retention (KIP-211).
-v6: leader_epoch of the last consumed record (KIP-320).
-v7: group_instance_id (KIP-345).
-v9: members of consumer groups may commit, with their epoch as generation (KIP-848).
-v10: topic ids instead of names (KIP-848).
+- Version 2 has one `retention_time_ms` for all offsets in the request.
+- Version 5 leaves the retention time to the broker's configuration (KIP-211).
+- Version 6 adds the leader epoch of the last consumed record (KIP-320).
+- Version 7 adds `group_instance_id` (KIP-345).
+- Version 9 lets members of consumer groups commit, with their member epoch as the generation
+  (KIP-848).
+- Version 10 identifies topics by id (KIP-848).
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ from minikafka.protocol.types import (
 
 class OffsetCommitRequest(Message, api_key=8, versions=(2, 10), flexible=8):
     group_id: String = ""
-    # generation of the group if using the classic group protocol or the member epoch if
-    # using the consumer protocol
+    # The generation of the group if using the classic group protocol or the member epoch if using
+    # the consumer protocol.
     generation_id_or_member_epoch: Annotated[Int32, ignorable] = -1
     member_id: Annotated[String, ignorable] = ""
     group_instance_id: Annotated[String | None, since(7)] = None

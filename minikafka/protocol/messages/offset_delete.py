@@ -1,5 +1,5 @@
-"""OffsetDelete (api key 47): deletes a group's committed offsets of topics it no longer reads
-(KIP-496).
+"""Schemas of the OffsetDelete API (key 47), which deletes a group's committed offsets for topics
+that it no longer subscribes to (KIP-496).
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
-"""OffsetFetch (api key 9): reads a group's committed offsets.
+"""Schemas of the OffsetFetch API (key 9), which returns a group's committed offsets.
 
-v2: a null topics array asks for all topics; a top-level error_code.
-v5: leader epochs with the offsets (KIP-320).
-v7: require_stable waits for offsets of open transactions, by UNSTABLE_OFFSET_COMMIT (KIP-447).
-v8: several groups at once (KIP-709).
-v9: member id and epoch of consumer groups (KIP-848).
-v10: topic ids instead of names (KIP-848).
+- Version 2 uses a null list to request all topics, and adds a top-level `error_code`.
+- Version 5 returns the leader epoch of each offset (KIP-320).
+- Version 7 adds `require_stable`, which returns UNSTABLE_OFFSET_COMMIT while a transaction has
+  pending offsets (KIP-447).
+- Version 8 fetches several groups in one request (KIP-709).
+- Version 9 adds the member id and epoch for consumer groups (KIP-848).
+- Version 10 identifies topics by id (KIP-848).
 """
 
 from __future__ import annotations
@@ -34,8 +35,7 @@ class OffsetFetchRequest(Message, api_key=9, versions=(1, 10), flexible=6):
     group_id: Annotated[String, until(7)] = ""
     topics: Annotated[list[OffsetFetchRequestTopic] | None, until(7), null_since(2)] = FRESH
     groups: Annotated[list[OffsetFetchRequestGroup], since(8)] = FRESH
-    # whether broker should hold on returning unstable offsets but set a retriable error
-    # code for the partitions
+    # Whether to return a retriable error for partitions with pending transactional offsets.
     require_stable: Annotated[Bool, since(7)] = False
 
 
@@ -47,7 +47,7 @@ class OffsetFetchRequestTopic(Struct):
 class OffsetFetchRequestGroup(Struct):
     group_id: String = ""
     member_id: Annotated[String | None, since(9), ignorable] = None
-    # member epoch if using the new consumer protocol (KIP-848)
+    # The member epoch if using the new consumer protocol (KIP-848).
     member_epoch: Annotated[Int32, since(9), ignorable] = -1
     topics: list[OffsetFetchRequestTopics] | None = FRESH
 

@@ -1,7 +1,9 @@
-"""OffsetForLeaderEpoch (api key 23): tells where a leader epoch ends: how truncation is detected.
+"""Schemas of the OffsetForLeaderEpoch API (key 23), which returns the end offset of a leader epoch,
+so that clients can detect log truncation.
 
-v2: current_leader_epoch fences askers with stale metadata (KIP-320).
-v3: replica_id; -2, its default, is a debugging consumer that may see past the high watermark.
+- Version 2 adds `current_leader_epoch`, which fences clients with stale metadata (KIP-320).
+- Version 3 adds `replica_id`. Its default, -2, denotes a debugging consumer that may see offsets
+  beyond the high watermark.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from minikafka.protocol.types import (
 
 
 class OffsetForLeaderEpochRequest(Message, api_key=23, versions=(2, 4), flexible=4):
-    # broker ID of the follower, of -1 if this request is from a consumer
+    # The broker ID of the follower, or -1 if this request is from a consumer.
     replica_id: Annotated[Int32, since(3), ignorable] = -2
     topics: list[OffsetForLeaderTopic] = FRESH
 
@@ -34,9 +36,9 @@ class OffsetForLeaderTopic(Struct):
 
 class OffsetForLeaderPartition(Struct):
     partition: Int32 = 0
-    # an epoch used to fence consumers/replicas with old metadata
+    # An epoch used to fence consumers/replicas with old metadata.
     current_leader_epoch: Annotated[Int32, ignorable] = -1
-    # epoch to look up an offset for
+    # The epoch to look up an offset for.
     leader_epoch: Int32 = 0
 
 
@@ -51,7 +53,7 @@ class OffsetForLeaderTopicResult(Struct):
 
 
 class EpochEndOffset(Struct):
-    # error code 0, or if there was no error
+    # The error code, or NONE on success.
     error_code: Int16 = 0
     partition: Int32 = 0
     leader_epoch: Annotated[Int32, ignorable] = -1

@@ -1,14 +1,15 @@
-"""Produce (api key 0): appends record batches to partitions.
+"""Schemas of the Produce API (key 0), which appends record batches to partitions.
 
-v3: batches of magic 2 only; transactional_id, which transactional batches are authorized by.
-v4: KAFKA_STORAGE_ERROR may be returned.
-v5: log_start_offset in the response.
-v7: batches may be compressed with zstd (KIP-110).
-v8: record_errors and error_message tell which records were refused (KIP-467).
-v10: current_leader and node_endpoints tell where to go (KIP-951).
-v11: TRANSACTION_ABORTABLE may be returned (KIP-890).
-v12: in a transaction, partitions are added to it by the produce itself (KIP-890 part 2).
-v13: topic ids instead of names (KIP-516); UNKNOWN_TOPIC_ID may be returned.
+- Version 3 accepts only batches with magic 2, and adds `transactional_id` to authorize
+  transactional batches.
+- Version 4 can return KAFKA_STORAGE_ERROR.
+- Version 5 returns `log_start_offset`.
+- Version 7 supports batches that are compressed with zstd (KIP-110).
+- Version 8 identifies rejected records in `record_errors` and `error_message` (KIP-467).
+- Version 10 redirects the producer with `current_leader` and `node_endpoints` (KIP-951).
+- Version 11 can return TRANSACTION_ABORTABLE (KIP-890).
+- Version 12 adds the partitions to the producer's transaction implicitly (KIP-890 part 2).
+- Version 13 identifies topics by id (KIP-516) and can return UNKNOWN_TOPIC_ID.
 """
 
 from __future__ import annotations
@@ -35,10 +36,10 @@ from minikafka.protocol.types import (
 
 
 class ProduceRequest(Message, api_key=0, versions=(3, 13), flexible=9):
-    # transactional ID, or null if the producer is not transactional
+    # The transactional ID, or null if the producer is not transactional.
     transactional_id: String | None = None
-    # number of acknowledgments the producer requires the leader to have received before
-    # considering a request complete
+    # The number of acknowledgments the producer requires the leader to have received before
+    # considering a request complete.
     acks: Int16 = 0
     timeout_ms: Int32 = 0
     topic_data: list[TopicProduceData] = FRESH
@@ -58,8 +59,7 @@ class PartitionProduceData(Struct):
 class ProduceResponse(Message, api_key=0, versions=(3, 13), flexible=9):
     responses: list[TopicProduceResponse] = FRESH
     throttle_time_ms: Annotated[Int32, ignorable] = 0
-    # endpoints for all current-leaders enumerated in PartitionProduceResponses, with errors
-    # NOT_LEADER_OR_FOLLOWER
+    # The endpoints of the current leaders that this response refers to.
     node_endpoints: Annotated[list[NodeEndpoint], tag(0, 10)] = FRESH
 
 
@@ -73,12 +73,12 @@ class PartitionProduceResponse(Struct):
     index: Int32 = 0
     error_code: Int16 = 0
     base_offset: Int64 = 0
-    # timestamp returned by broker after appending the messages
+    # The broker's append time if the topic uses LogAppendTime, or else -1.
     log_append_time_ms: Annotated[Int64, ignorable] = -1
     log_start_offset: Annotated[Int64, since(5), ignorable] = -1
     record_errors: Annotated[list[BatchIndexAndErrorMessage], since(8), ignorable] = FRESH
     error_message: Annotated[String | None, since(8), ignorable] = None
-    # leader broker that the producer should use for future requests
+    # The leader broker that the producer should use for future requests.
     current_leader: Annotated[LeaderIdAndEpoch | None, tag(0, 10), never_null] = None
 
 
@@ -88,7 +88,7 @@ class BatchIndexAndErrorMessage(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = -1
     leader_epoch: Int32 = -1
 
@@ -97,5 +97,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # rack of the node, or null if it has not been assigned to a rack
+    # The rack of the node, or null if it has not been assigned to a rack.
     rack: String | None = None

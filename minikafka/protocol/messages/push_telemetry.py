@@ -1,4 +1,6 @@
-"""PushTelemetry (api key 72): pushes client metrics (KIP-714)."""
+"""Schemas of the PushTelemetry API (key 72), which a client uses to send its metrics to a broker
+(KIP-714).
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ from minikafka.protocol.types import ZERO_UUID, Bool, Bytes, Int8, Int16, Int32,
 
 class PushTelemetryRequest(Message, api_key=72, versions=(0, 0), flexible=0):
     client_instance_id: Uuid = ZERO_UUID
-    # unique identifier for the current subscription
+    # The unique identifier for the current subscription.
     subscription_id: Int32 = 0
     terminating: Bool = False
     compression_type: Int8 = 0

@@ -1,4 +1,6 @@
-"""ReadShareGroupState (api key 84): reads the stored state of share partitions (KIP-932)."""
+"""Schemas of the ReadShareGroupState API (key 84), which reads the stored state of share partitions
+(KIP-932).
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,7 @@ class PartitionResult(Struct):
     error_code: Int16 = 0
     error_message: String | None = None
     state_epoch: Int32 = 0
-    # share-partition start offset, which can be -1 if it is not yet initialized
+    # The share-partition start offset, which can be -1 if it is not yet initialized.
     start_offset: Int64 = 0
     state_batches: list[StateBatch] = FRESH
 
@@ -53,6 +55,6 @@ class PartitionResult(Struct):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # delivery state - 0:Available,2:Acked,4:Archived
+    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

@@ -1,7 +1,7 @@
-"""ReadShareGroupStateSummary (api key 87): reads start offsets and epochs of share partitions
-(KIP-932).
+"""Schemas of the ReadShareGroupStateSummary API (key 87), which reads the start offsets and epochs
+of share partitions (KIP-932).
 
-v1: introduces DeliveryCompleteCount in the response (KIP-1226).
+Version 1 returns `delivery_complete_count` (KIP-1226).
 """
 
 from __future__ import annotations
@@ -54,6 +54,6 @@ class PartitionResult(Struct):
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
     start_offset: Int64 = 0
-    # number of offsets greater than or equal to share-partition start offset for which
-    # delivery has been completed
+    # The number of offsets greater than or equal to share-partition start offset for which delivery
+    # has been completed.
     delivery_complete_count: Annotated[Int32, since(1), ignorable] = -1

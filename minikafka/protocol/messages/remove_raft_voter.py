@@ -1,4 +1,6 @@
-"""RemoveRaftVoter (api key 81): removes a voter from the metadata quorum (KIP-853)."""
+"""Schemas of the RemoveRaftVoter API (key 81), which removes a voter from the metadata quorum
+(KIP-853).
+"""
 
 from __future__ import annotations
 

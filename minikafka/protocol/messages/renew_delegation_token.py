@@ -1,4 +1,6 @@
-"""RenewDelegationToken (api key 39): prolongs a delegation token."""
+"""Schemas of the RenewDelegationToken API (key 39), which extends the validity of a delegation
+token.
+"""
 
 from __future__ import annotations
 
@@ -7,12 +9,12 @@ from minikafka.protocol.types import Bytes, Int16, Int32, Int64, Message
 
 class RenewDelegationTokenRequest(Message, api_key=39, versions=(1, 2), flexible=2):
     hmac: Bytes = b""
-    # renewal time period in milliseconds
+    # The renewal time period in milliseconds.
     renew_period_ms: Int64 = 0
 
 
 class RenewDelegationTokenResponse(Message, api_key=39, versions=(1, 2), flexible=2):
     error_code: Int16 = 0
-    # timestamp in milliseconds at which this token expires
+    # The timestamp in milliseconds at which this token expires.
     expiry_timestamp_ms: Int64 = 0
     throttle_time_ms: Int32 = 0

@@ -1,6 +1,7 @@
-"""SaslAuthenticate (api key 36): carries one step of a SASL exchange.
+"""Schemas of the SaslAuthenticate API (key 36), which carries one step of a SASL authentication
+exchange.
 
-v1: adds the session lifetime.
+Version 1 returns the session lifetime.
 """
 
 from __future__ import annotations
@@ -18,6 +19,5 @@ class SaslAuthenticateResponse(Message, api_key=36, versions=(0, 2), flexible=2)
     error_code: Int16 = 0
     error_message: String | None = ""
     auth_bytes: Bytes = b""
-    # number of milliseconds after which only re-authentication over the existing connection
-    # to create a new session can occur
+    # The time in milliseconds after which the client must reauthenticate on this connection.
     session_lifetime_ms: Annotated[Int64, since(1), ignorable] = 0

@@ -1,6 +1,6 @@
-"""SaslHandshake (api key 17): chooses the SASL mechanism of a connection.
+"""Schemas of the SaslHandshake API (key 17), which selects the SASL mechanism of a connection.
 
-v1: supports SASL_AUTHENTICATE.
+Version 1 is followed by SaslAuthenticate requests instead of raw SASL messages.
 """
 
 from __future__ import annotations

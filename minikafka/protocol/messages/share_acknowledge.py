@@ -1,6 +1,7 @@
-"""ShareAcknowledge (api key 79): acknowledges acquired records of a share group (KIP-932).
+"""Schemas of the ShareAcknowledge API (key 79), which acknowledges records that a member of a share
+group has acquired (KIP-932).
 
-v2: introduces Renew acknowledgements (KIP-1222).
+Version 2 adds the acknowledgement type Renew (KIP-1222).
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ from minikafka.protocol.types import (
 class ShareAcknowledgeRequest(Message, api_key=79, versions=(1, 2), flexible=0):
     group_id: String | None = None
     member_id: String | None = ""
-    # current share session epoch: 0 to open a share session; -1 to close it; otherwise
-    # increments for consecutive requests
+    # The current share session epoch: 0 to open a share session; -1 to close it; otherwise
+    # increments for consecutive requests.
     share_session_epoch: Int32 = 0
     is_renew_ack: Annotated[Bool, since(2)] = False
     topics: list[AcknowledgeTopic] = FRESH
@@ -46,9 +47,9 @@ class AcknowledgePartition(Struct):
 
 class AcknowledgementBatch(Struct):
     first_offset: Int64 = 0
-    # last offset (inclusive) of batch of records to acknowledge
+    # The last offset (inclusive) of the batch of records to acknowledge.
     last_offset: Int64 = 0
-    # array of acknowledge types - 0:Gap,1:Accept,2:Release,3:Reject,4:Renew
+    # The acknowledgement types: 0 is gap, 1 is accept, 2 is release, 3 is reject, and 4 is renew.
     acknowledge_types: list[Int8] = FRESH
 
 
@@ -56,11 +57,10 @@ class ShareAcknowledgeResponse(Message, api_key=79, versions=(1, 2), flexible=0)
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
     error_message: String | None = None
-    # time in milliseconds for which the acquired records are locked
+    # The time in milliseconds for which the acquired records are locked.
     acquisition_lock_timeout_ms: Annotated[Int32, since(2), ignorable] = 0
     responses: list[ShareAcknowledgeTopicResponse] = FRESH
-    # endpoints for all current leaders enumerated in PartitionData with error
-    # NOT_LEADER_OR_FOLLOWER
+    # The endpoints of the current leaders that this response refers to.
     node_endpoints: list[NodeEndpoint] = FRESH
 
 
@@ -77,7 +77,7 @@ class PartitionData(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 
@@ -86,5 +86,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # rack of the node, or null if it has not been assigned to a rack
+    # The rack of the node, or null if it has not been assigned to a rack.
     rack: String | None = None

@@ -1,7 +1,7 @@
-"""ShareFetch (api key 78): acquires records for a share group's member and acknowledges earlier
-ones (KIP-932).
+"""Schemas of the ShareFetch API (key 78), which acquires records for a member of a share group and
+acknowledges earlier records (KIP-932).
 
-v2: introduces ShareAcquireMode and Renew acknowledgements (KIP-1206 and KIP-1222).
+Version 2 adds `share_acquire_mode` (KIP-1206) and the acknowledgement type Renew (KIP-1222).
 """
 
 from __future__ import annotations
@@ -29,20 +29,20 @@ from minikafka.protocol.types import (
 class ShareFetchRequest(Message, api_key=78, versions=(1, 2), flexible=0):
     group_id: String | None = None
     member_id: String | None = ""
-    # current share session epoch: 0 to open a share session; -1 to close it; otherwise
-    # increments for consecutive requests
+    # The current share session epoch: 0 to open a share session; -1 to close it; otherwise
+    # increments for consecutive requests.
     share_session_epoch: Int32 = 0
-    # maximum time in milliseconds to wait for the response
+    # The maximum time in milliseconds to wait for the response.
     max_wait_ms: Int32 = 0
     min_bytes: Int32 = 0
-    # maximum bytes to fetch. See KIP-74 for cases where this limit may not be honored
+    # The maximum bytes to fetch. See KIP-74 for cases where this limit may not be honored.
     max_bytes: Int32 = 0x7FFFFFFF
-    # maximum number of records to fetch. This limit can be exceeded for alignment of batch
-    # boundaries
+    # The maximum number of records to fetch. This limit can be exceeded for alignment of batch
+    # boundaries.
     max_records: Int32 = 0
-    # optimal number of records for batches of acquired records and acknowledgements
+    # The optimal number of records for batches of acquired records and acknowledgements.
     batch_size: Int32 = 0
-    # acquire mode to control the fetch behavior - 0:batch-optimized,1:record-limit
+    # The acquire mode: 0 is batch-optimized, and 1 is record-limit.
     share_acquire_mode: Annotated[Int8, since(2), ignorable] = 0
     is_renew_ack: Annotated[Bool, since(2)] = False
     topics: list[FetchTopic] = FRESH
@@ -61,9 +61,9 @@ class FetchPartition(Struct):
 
 class AcknowledgementBatch(Struct):
     first_offset: Int64 = 0
-    # last offset (inclusive) of batch of records to acknowledge
+    # The last offset (inclusive) of the batch of records to acknowledge.
     last_offset: Int64 = 0
-    # array of acknowledge types - 0:Gap,1:Accept,2:Release,3:Reject,4:Renew
+    # The acknowledgement types: 0 is gap, 1 is accept, 2 is release, 3 is reject, and 4 is renew.
     acknowledge_types: list[Int8] = FRESH
 
 
@@ -76,11 +76,10 @@ class ShareFetchResponse(Message, api_key=78, versions=(1, 2), flexible=0):
     throttle_time_ms: Int32 = 0
     error_code: Int16 = 0
     error_message: String | None = None
-    # time in milliseconds for which the acquired records are locked
+    # The time in milliseconds for which the acquired records are locked.
     acquisition_lock_timeout_ms: Int32 = 0
     responses: list[ShareFetchableTopicResponse] = FRESH
-    # endpoints for all current leaders enumerated in PartitionData with error
-    # NOT_LEADER_OR_FOLLOWER
+    # The endpoints of the current leaders that this response refers to.
     node_endpoints: list[NodeEndpoint] = FRESH
 
 
@@ -101,7 +100,7 @@ class PartitionData(Struct):
 
 
 class LeaderIdAndEpoch(Struct):
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
 
@@ -116,5 +115,5 @@ class NodeEndpoint(Struct):
     node_id: Int32 = 0
     host: String = ""
     port: Int32 = 0
-    # rack of the node, or null if it has not been assigned to a rack
+    # The rack of the node, or null if it has not been assigned to a rack.
     rack: String | None = None

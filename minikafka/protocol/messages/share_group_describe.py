@@ -1,5 +1,5 @@
-"""ShareGroupDescribe (api key 77): tells state, members and assignments of share groups
-(KIP-932).
+"""Schemas of the ShareGroupDescribe API (key 77), which returns the state, members and assignments
+of share groups (KIP-932).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class DescribedGroup(Struct):
     assignment_epoch: Int32 = 0
     assignor_name: String = ""
     members: list[Member] = FRESH
-    # 32-bit bitfield to represent authorized operations for this group
+    # A bit field of the operations that the client may perform on this group.
     authorized_operations: Int32 = -0x80000000
 
 

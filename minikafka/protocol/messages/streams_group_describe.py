@@ -1,5 +1,5 @@
-"""StreamsGroupDescribe (api key 89): tells state, topology, members and tasks of streams groups
-(KIP-1071).
+"""Schemas of the StreamsGroupDescribe API (key 89), which returns the state, topology, members and
+tasks of streams groups (KIP-1071).
 """
 
 from __future__ import annotations
@@ -34,18 +34,18 @@ class DescribedGroup(Struct):
     group_state: String = ""
     group_epoch: Int32 = 0
     assignment_epoch: Int32 = 0
-    # topology metadata currently initialized for the streams application. Can be null in
-    # case of a describe error
+    # The topology metadata currently initialized for the streams application. It can be null in
+    # case of a describe error.
     topology: Topology | None = None
     members: list[Member] = FRESH
-    # 32-bit bitfield to represent authorized operations for this group
+    # A bit field of the operations that the client may perform on this group.
     authorized_operations: Int32 = -0x80000000
 
 
 class Topology(Struct):
-    # epoch of the currently initialized topology for this group
+    # The epoch of the currently initialized topology for this group.
     epoch: Int32 = 0
-    # subtopologies of the streams application
+    # The subtopologies of the streams application.
     subtopologies: list[Subtopology] | None = None
 
 
@@ -59,11 +59,11 @@ class Subtopology(Struct):
 
 class TopicInfo(Struct):
     name: String = ""
-    # number of partitions in the topic. Can be 0 if no specific number of partitions is
-    # enforced. Always 0 for changelog topics
+    # The number of partitions in the topic. It can be 0 if no specific number of partitions is
+    # enforced. It is always 0 for changelog topics.
     partitions: Int32 = 0
-    # replication factor of the topic. Can be 0 if the default replication factor should be
-    # used
+    # The replication factor of the topic. It can be 0 if the default replication factor should be
+    # used.
     replication_factor: Int16 = 0
     topic_configs: list[KeyValue] = FRESH
 
@@ -76,24 +76,24 @@ class KeyValue(Struct):
 class Member(Struct):
     member_id: String = ""
     member_epoch: Int32 = 0
-    # member instance ID for static membership
+    # The member instance ID for static membership.
     instance_id: String | None = None
     rack_id: String | None = None
     client_id: String = ""
     client_host: String = ""
     topology_epoch: Int32 = 0
     process_id: String = ""
-    # user-defined endpoint for Interactive Queries. Null if not defined for this client
+    # The user-defined endpoint for Interactive Queries. Null if not defined for this client.
     user_endpoint: Endpoint | None = None
-    # used for rack-aware assignment algorithm
+    # The client tags for rack-aware assignment.
     client_tags: list[KeyValue] = FRESH
-    # cumulative changelog offsets for tasks
+    # The cumulative changelog offsets for tasks.
     task_offsets: list[TaskOffset] = FRESH
-    # cumulative changelog end offsets for tasks
+    # The cumulative changelog end offsets for tasks.
     task_end_offsets: list[TaskOffset] = FRESH
     assignment: Assignment = FRESH
     target_assignment: Assignment = FRESH
-    # true for classic members that have not been upgraded yet
+    # True for classic members that have not been upgraded yet.
     is_classic: Bool = False
 
 
@@ -111,7 +111,7 @@ class TaskOffset(Struct):
 class Assignment(Struct):
     active_tasks: list[TaskIds] = FRESH
     standby_tasks: list[TaskIds] = FRESH
-    # warm-up tasks for this client
+    # The warm-up tasks for this client.
     warmup_tasks: list[TaskIds] = FRESH
 
 

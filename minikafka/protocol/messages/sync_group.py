@@ -1,7 +1,8 @@
-"""SyncGroup (api key 14): hands the leader's assignment in and every member's own out.
+"""Schemas of the SyncGroup API (key 14), which distributes the assignments that a classic group's
+leader has computed to the members.
 
-v3: group_instance_id (KIP-345).
-v5: protocol type and name, checked against the group's (KIP-559).
+- Version 3 adds `group_instance_id` (KIP-345).
+- Version 5 adds the protocol type and name, which must match the group's (KIP-559).
 """
 
 from __future__ import annotations

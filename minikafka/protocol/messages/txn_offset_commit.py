@@ -1,8 +1,9 @@
-"""TxnOffsetCommit (api key 28): stores a group's offsets as part of a transaction.
+"""Schemas of the TxnOffsetCommit API (key 28), which commits a group's offsets as part of a
+transaction.
 
-v2: adds the committed leader epoch.
-v3: adds the member.id, group.instance.id and generation.id.
-v4: adds support for new error code TRANSACTION_ABORTABLE (KIP-890).
+- Version 2 adds the committed leader epoch.
+- Version 3 adds the member id, group instance id and generation.
+- Version 4 can return TRANSACTION_ABORTABLE (KIP-890).
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class TxnOffsetCommitRequestTopic(Struct):
 class TxnOffsetCommitRequestPartition(Struct):
     partition_index: Int32 = 0
     committed_offset: Int64 = 0
-    # leader epoch of the last consumed record
+    # The leader epoch of the last consumed record.
     committed_leader_epoch: Annotated[Int32, since(2), ignorable] = -1
     committed_metadata: String | None = ""
 

@@ -1,4 +1,6 @@
-"""UnregisterBroker (api key 64): removes a broker that will not come back."""
+"""Schemas of the UnregisterBroker API (key 64), which removes the registration of a decommissioned
+broker.
+"""
 
 from __future__ import annotations
 

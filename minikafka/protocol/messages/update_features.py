@@ -1,7 +1,8 @@
-"""UpdateFeatures (api key 57): raises or lowers finalized feature levels (KIP-584).
+"""Schemas of the UpdateFeatures API (key 57), which raises or lowers finalized feature levels
+(KIP-584).
 
-v1: adds validate only field.
-v2: changes the response to not return feature level results.
+- Version 1 adds `validate_only`.
+- Version 2 no longer returns a result for each feature.
 """
 
 from __future__ import annotations
@@ -26,19 +27,17 @@ from minikafka.protocol.types import (
 class UpdateFeaturesRequest(Message, api_key=57, versions=(0, 2), flexible=0):
     timeout_ms: Int32 = 60000
     feature_updates: list[FeatureUpdateKey] = FRESH
-    # true if we should validate the request, but not perform the upgrade or downgrade
+    # Whether to only validate the request, without changing anything.
     validate_only: Annotated[Bool, since(1)] = False
 
 
 class FeatureUpdateKey(Struct):
     feature: String = ""
-    # new maximum version level for the finalized feature. A value >= 1 is valid. A value <
-    # 1, is special, and can be used to request the deletion of the finalized feature
+    # The new level of the feature. A value below 1 disables the feature.
     max_version_level: Int16 = 0
-    # DEPRECATED in version 1 (see DowngradeType)
+    # Replaced by `upgrade_type` in version 1.
     allow_downgrade: Annotated[Bool, until(0)] = False
-    # determine which type of upgrade will be performed: 1 will perform an upgrade only
-    # (default), 2 is safe downgrades only (lossless), 3 is unsafe downgrades (lossy)
+    # 1 allows only an upgrade (the default), 2 a lossless downgrade, and 3 a lossy downgrade.
     upgrade_type: Annotated[Int8, since(1)] = 1
 
 

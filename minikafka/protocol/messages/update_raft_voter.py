@@ -1,4 +1,6 @@
-"""UpdateRaftVoter (api key 82): changes a voter's endpoints and versions (KIP-853)."""
+"""Schemas of the UpdateRaftVoter API (key 82), which updates the endpoints and supported versions
+of a KRaft voter (KIP-853).
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ class UpdateRaftVoterResponse(Message, api_key=82, versions=(0, 0), flexible=0):
 
 
 class CurrentLeader(Struct):
-    # replica id of the current leader or -1 if the leader is unknown
+    # The replica id of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = -1
     leader_epoch: Int32 = -1
     host: String = ""

@@ -1,7 +1,8 @@
-"""Vote (api key 52): asks a KRaft voter for its vote, or its pre-vote (KIP-595, KIP-996).
+"""Schemas of the Vote API (key 52), which requests a vote or a pre-vote from a KRaft voter
+(KIP-595, KIP-996).
 
-v1: voter ids and directory ids on both sides (KIP-853).
-v2: pre_vote; the candidate is called replica (KIP-996).
+- Version 1 adds the voter's id and the directory ids of both nodes (KIP-853).
+- Version 2 adds `pre_vote` and renames the candidate fields to replica (KIP-996).
 """
 
 from __future__ import annotations
@@ -39,12 +40,12 @@ class VoteRequestTopicData(Struct):
 
 class VoteRequestPartitionData(Struct):
     partition_index: Int32 = 0
-    # epoch of the voter sending the request
+    # The epoch of the voter sending the request.
     replica_epoch: Int32 = 0
     replica_id: Int32 = 0
     replica_directory_id: Annotated[Uuid, since(1), ignorable] = ZERO_UUID
     voter_directory_id: Annotated[Uuid, since(1), ignorable] = ZERO_UUID
-    # epoch of the last record written to the metadata log
+    # The epoch of the last record written to the metadata log.
     last_offset_epoch: Int32 = 0
     last_offset: Int64 = 0
     pre_vote: Annotated[Bool, since(2)] = False
@@ -64,7 +65,7 @@ class VoteResponseTopicData(Struct):
 class VoteResponsePartitionData(Struct):
     partition_index: Int32 = 0
     error_code: Int16 = 0
-    # the ID of the current leader or -1 if the leader is unknown
+    # The ID of the current leader or -1 if the leader is unknown.
     leader_id: Int32 = 0
     leader_epoch: Int32 = 0
     vote_granted: Bool = False

@@ -1,6 +1,7 @@
-"""WriteShareGroupState (api key 85): stores the state of share partitions (KIP-932).
+"""Schemas of the WriteShareGroupState API (key 85), which stores the state of share partitions
+(KIP-932).
 
-v1: introduces DeliveryCompleteCount (KIP-1226).
+Version 1 adds `delivery_complete_count` (KIP-1226).
 """
 
 from __future__ import annotations
@@ -37,10 +38,10 @@ class PartitionData(Struct):
     partition: Int32 = 0
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
-    # share-partition start offset, or -1 if the start offset is not being written
+    # The share-partition start offset, or -1 if the start offset is not being written.
     start_offset: Int64 = 0
-    # number of offsets greater than or equal to share-partition start offset for which
-    # delivery has been completed
+    # The number of offsets greater than or equal to share-partition start offset for which delivery
+    # has been completed.
     delivery_complete_count: Annotated[Int32, since(1), ignorable] = -1
     state_batches: list[StateBatch] = FRESH
 
@@ -48,7 +49,7 @@ class PartitionData(Struct):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # delivery state - 0:Available,2:Acked,4:Archived
+    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0
 

@@ -1,7 +1,7 @@
-"""WriteTxnMarkers (api key 27): writes commit or abort markers into partitions, sent by a
-transaction coordinator.
+"""Schemas of the WriteTxnMarkers API (key 27), which a transaction coordinator uses to write commit
+or abort markers to partitions.
 
-v2: transaction_version of each marker (KIP-1228).
+Version 2 adds each marker's `transaction_version` (KIP-1228).
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ class WriteTxnMarkersRequest(Message, api_key=27, versions=(1, 2), flexible=1):
 class WritableTxnMarker(Struct):
     producer_id: Int64 = 0
     producer_epoch: Int16 = 0
-    # result of the transaction to write to the partitions (false = ABORT, true = COMMIT)
+    # True to write a commit marker, or false to write an abort marker.
     transaction_result: Bool = False
     topics: list[WritableTxnMarkerTopic] = FRESH
-    # epoch associated with the transaction state partition hosted by this transaction
-    # coordinator
+    # The epoch associated with the transaction state partition hosted by this transaction
+    # coordinator.
     coordinator_epoch: Int32 = 0
     transaction_version: Annotated[Int8, since(2), ignorable] = 0
 
 
 class WritableTxnMarkerTopic(Struct):
     name: String = ""
-    # indexes of the partitions to write transaction markers for
+    # The indexes of the partitions to write transaction markers for.
     partition_indexes: list[Int32] = FRESH
 
 

@@ -1,1 +1,1 @@
-"""Schemas of the records that Kafka keeps in its own logs and files."""
+"""The schemas of the records that Kafka stores in its internal topics and files."""

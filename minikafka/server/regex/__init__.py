@@ -1,6 +1,7 @@
-"""Regular expressions as RE2 reads them, matched in linear time.
+"""A regular expression engine that accepts RE2 syntax and matches in linear time.
 
-Kafka's brokers take patterns from clients (subscriptions of consumer groups, KIP-848; the filter of
-ListTransactions) and match them with RE2/J. Python's `re` reads another language and backtracks:
-`(a+)+b` would stop the broker. Here a pattern is compiled to a finite automaton.
+Clients send patterns to brokers in consumer group subscriptions (KIP-848) and in ListTransactions,
+and Kafka matches them with RE2/J. Python's `re` has a different syntax and uses backtracking, so a
+pattern such as `(a+)+b` could block the broker. This package compiles each pattern to a finite
+automaton instead.
 """

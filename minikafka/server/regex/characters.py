@@ -1,4 +1,4 @@
-"""Sets of characters: `[a-z]`, `\\d`, `\\p{Greek}`, `[[:alpha:]]`."""
+r"""The character classes of a pattern, such as `[a-z]`, `\d`, `\p{Greek}` and `[[:alpha:]]`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ _ASCII_ONLY = {
     "s": ("\t\n", "\f\r", "  "),
     "w": ("09", "AZ", "__", "az"),
 }
-"""Perl's classes, which RE2 keeps to ASCII: first and last character of each range."""
+"""Perl's character classes, which RE2 limits to ASCII. Each string is a range's first and last
+character.
+"""
 _POSIX = {
     "alnum": ("09", "AZ", "az"),
     "alpha": ("AZ", "az"),
@@ -41,31 +43,33 @@ _SCRIPTS = frozenset(_SCRIPT_NAMES.split())
 
 
 class CharacterSet(Protocol):
-    """A set of characters."""
+    """The interface of all character classes."""
 
     def has(self, character: str) -> bool:
-        """Whether `character` is in it."""
+        """Return whether the set contains `character`."""
         ...
 
 
 class Ranges:
-    """Characters by ranges, both ends included."""
+    """A set of characters that consists of inclusive ranges."""
 
     __slots__ = ("_ranges",)
 
     def __init__(self, *ranges: str) -> None:
-        """Each range is its first and its last character."""
+        """Create the set from two-character strings, each with the first and last character of a
+        range.
+        """
         self._ranges = ranges
 
     def has(self, character: str) -> bool:
-        """Whether `character` lies in one of the ranges."""
         return any(each[0] <= character <= each[1] for each in self._ranges)
 
 
 class Property:
-    """Characters with a general category of Unicode, or of a script.
+    """The set of characters in a Unicode general category or script.
 
-    Python does not know scripts; the name of a character begins with its own.
+    Python has no data on scripts, so a character belongs to a script if its Unicode name starts
+    with the script's name.
     """
 
     __slots__ = ("_name",)
@@ -74,11 +78,11 @@ class Property:
         self._name = name_of_property
 
     def has(self, character: str) -> bool:
-        """Whether `character` has the property."""
         wanted = self._name
         if wanted in _CATEGORIES:
             return category(character).startswith(wanted)
-        # The Kelvin sign and its like have the script of their letter.
+        # Characters such as the Kelvin sign belong to the script of the letter that they decompose
+        # to.
         script = name(character.lower()[0], "").partition(" ")[0].capitalize()
         if wanted == "Han":
             return script == "Cjk"
@@ -88,7 +92,7 @@ class Property:
 
 
 class Union:
-    """Characters of any of some sets; or, negated, of none."""
+    """The union of several character sets, or the complement of that union if it is negated."""
 
     __slots__ = ("_is_negated", "_sets")
 
@@ -97,12 +101,11 @@ class Union:
         self._is_negated = is_negated
 
     def has(self, character: str) -> bool:
-        """Whether `character` is in one of the sets; negated, whether it is in none."""
         return any(each.has(character) for each in self._sets) != self._is_negated
 
 
 class CaseFolded:
-    """Characters of a set in either case."""
+    """A case-insensitive version of a character set."""
 
     __slots__ = ("_set",)
 
@@ -110,12 +113,12 @@ class CaseFolded:
         self._set = folded
 
     def has(self, character: str) -> bool:
-        """Whether `character` is in the set, or another one that differs from it by case alone."""
+        """Return whether the set contains `character` or one of its case variants."""
         return any(self._set.has(each) for each in _cases(character))
 
 
 _SHARED_CASES = ("kK\u212a", "sS\u017f", "ß\u1e9e")
-"""Letters that Python's one-to-one mappings do not bring together: the Kelvin sign, the long s."""
+"""Case variants that Python's simple case mappings miss, such as the Kelvin sign and the long s."""
 
 
 def _cases(character: str) -> set[str]:
@@ -127,13 +130,17 @@ def _cases(character: str) -> set[str]:
 
 
 def perl_class(letter: str, *, fold: bool = False) -> CharacterSet | None:
-    """`\\d`, `\\S` and the like by their letter; None if there is no such class."""
+    r"""Return the class for the letter of an escape such as `\d` or `\S`, or None if
+    there is none.
+    """
     ranges = _ASCII_ONLY.get(letter.lower())
     return None if ranges is None else _class(Ranges(*ranges), fold, is_negated=letter.isupper())
 
 
 def posix_class(name_of_class: str, *, fold: bool = False) -> CharacterSet | None:
-    """`[:alpha:]` and `[:^alpha:]` by the name within the colons."""
+    """Return the POSIX class for a name such as "alpha" or "^alpha", or None if the name is
+    unknown.
+    """
     is_negated = name_of_class.startswith("^")
     ranges = _POSIX.get(name_of_class.removeprefix("^"))
     return None if ranges is None else _class(Ranges(*ranges), fold, is_negated=is_negated)
@@ -142,7 +149,9 @@ def posix_class(name_of_class: str, *, fold: bool = False) -> CharacterSet | Non
 def unicode_class(
     name_of_class: str, *, is_negated: bool, fold: bool = False
 ) -> CharacterSet | None:
-    """`\\pL` and `\\p{Greek}` by name; `Any` is every character."""
+    """Return the Unicode class for a name such as "L", "Greek" or "Any", or None if the name is
+    unknown.
+    """
     if name_of_class.startswith("^"):
         is_negated, name_of_class = not is_negated, name_of_class[1:]
     if name_of_class == "Any":

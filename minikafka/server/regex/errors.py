@@ -1,8 +1,10 @@
-"""What is wrong with a pattern."""
+"""The exception for invalid regular expressions."""
 
 
 class PatternError(ValueError):
-    """A pattern that RE2 does not accept; the text says what and where, in RE2's words."""
+    """A pattern is not valid RE2 syntax. The message uses RE2's wording and quotes the invalid
+    part.
+    """
 
     def __init__(self, reason: str, where: str = "") -> None:
         self.reason = reason

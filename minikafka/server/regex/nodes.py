@@ -1,4 +1,7 @@
-"""What a pattern says, as a tree. Captures and greed are left out: they decide no match."""
+"""The syntax tree of a pattern.
+
+It omits captures and greediness, which do not affect a full match.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,9 @@ from minikafka.server.regex.characters import CharacterSet
 
 
 class Place(IntFlag):
-    """What is true between two characters: `^`, `$`, `\\b` and the like ask for one of these."""
+    r"""The zero-width conditions that can hold between two characters, as tested by `^`, `$` and
+    `\b`.
+    """
 
     TEXT_START = 1
     TEXT_END = 2
@@ -20,31 +25,31 @@ class Place(IntFlag):
 
 
 class Character(NamedTuple):
-    """One character of a set."""
+    """Matches one character from a set."""
 
     characters: CharacterSet
 
 
 class At(NamedTuple):
-    """No character, but a certain place."""
+    """Matches the empty string at a position where a zero-width condition holds."""
 
     place: Place
 
 
 class Sequence(NamedTuple):
-    """One after the other."""
+    """Matches several nodes, one after the other."""
 
     parts: list[Node]
 
 
 class Choice(NamedTuple):
-    """One of several."""
+    """Matches any one of several alternatives."""
 
     branches: list[Node]
 
 
 class Repeat(NamedTuple):
-    """The same `least` to `most` times; None: any number of times."""
+    """Matches a node from `least` to `most` times. If `most` is None, there is no upper limit."""
 
     repeated: Node
     least: int

@@ -1,7 +1,7 @@
-"""A compiled pattern: a nondeterministic automaton, made deterministic as far as texts need it.
+"""Compiles a pattern to a nondeterministic automaton, which is made deterministic lazily.
 
-A text costs one step for each character, whatever the pattern: a step looks at every instruction at
-most once, and one that was taken before is looked up.
+Matching takes one step per character for any pattern. A step visits each instruction at most once,
+and its result is cached.
 """
 
 from __future__ import annotations
@@ -15,16 +15,17 @@ from minikafka.server.regex.nodes import At, Character, Choice, Node, Place, Rep
 from minikafka.server.regex.syntax import parse
 
 PROGRAM_MAX = 2_500
-"""Instructions; each character of a text costs a look at all of them at the most."""
+"""The maximum number of instructions in a pattern, which bounds the work for each character."""
 REMEMBERED_MAX = 1 << 18
-"""Instructions in remembered states, before these are forgotten."""
+"""The total number of instructions in cached states at which the cache is cleared."""
 _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz")
 
 
 class _Instruction(NamedTuple):
-    """Go on at `after`, all of them at once: behind a character of `characters`, or at a `place`.
+    """One state of the automaton, which continues at all of the instructions in `after`.
 
-    With neither there is no condition. `after` may be empty: the text has matched.
+    If `characters` is set, the instruction consumes one character from that set. If `place` is set,
+    that zero-width condition must hold. An empty `after` means that the text has matched.
     """
 
     after: tuple[int, ...]
@@ -33,22 +34,22 @@ class _Instruction(NamedTuple):
 
 
 class Pattern:
-    """A regular expression of RE2, for whole texts."""
+    """A compiled RE2 regular expression that is matched against whole strings."""
 
     __slots__ = ("_has_places", "_program", "_remembered", "_start", "_steps")
 
     def __init__(self, pattern: str) -> None:
-        """Raises `PatternError`."""
+        """Compile `pattern`. Raises `PatternError` if it is invalid or too large."""
         compiled = _Compiler(pattern)
         self._program = compiled.program
         self._start = frozenset((compiled.start,))
         self._has_places = any(each.place is not None for each in self._program)
-        # (state, place, next character or "" at the end) -> the state behind it
+        # Maps (state, conditions, next character or "" at the end) to the next state.
         self._steps: dict[tuple[frozenset[int], Place, str], frozenset[int]] = {}
         self._remembered = 0
 
     def matches(self, text: str) -> bool:
-        """Whether all of `text` is what the pattern says."""
+        """Return whether the pattern matches all of `text`."""
         pieces = self.match_in_pieces(text)
         while True:
             try:
@@ -57,8 +58,10 @@ class Pattern:
                 return bool(end.value)
 
     def match_in_pieces(self, text: str) -> Generator[int, None, bool]:
-        """As `matches`, for who must not be held up: a large pattern may take a millisecond for one
-        character. Yields after each such step how many instructions it has looked at.
+        """Match like `matches`, but as a generator, so that the caller can yield to the event loop.
+
+        A large pattern can take a millisecond per character. After each step that was not cached,
+        the generator yields the number of instructions that it visited.
         """
         state, before, place = self._start, "", Place(0)
         for character in (*text, ""):
@@ -77,8 +80,12 @@ class Pattern:
     def _take(
         self, state: frozenset[int], place: Place, character: str
     ) -> tuple[frozenset[int], int]:
-        """The state behind `character`; at the end of the text, not empty if it matches. And how
-        many instructions were looked at."""
+        """Compute and cache the state after `character`. Return it with the number of visited
+        instructions.
+
+        At the end of the text `character` is "", and a non-empty state means that the text has
+        matched.
+        """
         program, pending, seen = self._program, list(state), set(state)
         following: set[int] = set()
         hits: dict[CharacterSet, bool] = {}
@@ -106,7 +113,7 @@ class Pattern:
 
 
 class _Compiler:
-    """Writes a program from its end to its start."""
+    """Translates a syntax tree into instructions, working backwards from the end of the pattern."""
 
     def __init__(self, pattern: str) -> None:
         self._pattern = pattern
@@ -120,7 +127,9 @@ class _Compiler:
         return len(self.program) - 1
 
     def _add(self, node: Node, after: int) -> int:
-        """Put `node` before the instruction `after`; returns where it begins."""
+        """Emit instructions for `node` that continue at `after`, and return the index of the first
+        one.
+        """
         match node:
             case Character(characters):
                 return self._emit(_Instruction((after,), characters))
@@ -151,7 +160,9 @@ class _Compiler:
 
 
 def _place(before: str, behind: str) -> Place:
-    """What is true between two characters; "" stands for the end of the text on that side."""
+    """Return the zero-width conditions between two characters. "" represents the start or end of
+    the text.
+    """
     is_boundary = (before in _WORD) != (behind in _WORD)
     place = Place.WORD_BOUNDARY if is_boundary else Place.NO_WORD_BOUNDARY
     if not before:

@@ -1,7 +1,7 @@
-"""From the text of a pattern to its tree, by the rules of RE2 (https://github.com/google/re2/wiki/Syntax).
+"""Parses a pattern in RE2 syntax (https://github.com/google/re2/wiki/Syntax) into a tree.
 
-What RE2 lacks is refused: look-around, back-references, possessive and nested repetition. Messages
-are those of RE2/J, which Kafka passes on to its clients.
+Like RE2, the parser rejects lookaround, backreferences, and possessive or nested repetition. The
+error messages match those of RE2/J, which Kafka passes on to its clients.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.nodes import At, Character, Choice, Node, Place, Repeat, Sequence
 
 REPEAT_MAX = 1000
-"""No `{n,m}` may ask for more."""
+"""The largest count that is allowed in `{n,m}`."""
 DEPTH_MAX = 100
-"""How deep groups may lie in each other."""
+"""The maximum nesting depth of groups."""
 
 _BOUNDS = re.compile(r"\{(0|[1-9][0-9]*)(?:(,)(0|[1-9][0-9]*)?)?\}")
 _GROUP_NAME = re.compile(r"\(\?P?<([^>]*)>")
@@ -43,7 +43,7 @@ _PLACES = {
 
 
 class _Group:
-    """An open group: the branches that are complete, and the one that is being read."""
+    """A group that is being parsed, with its completed alternatives and the current one."""
 
     __slots__ = ("branches", "flags_outside", "sequence")
 
@@ -62,7 +62,7 @@ class _Group:
 
 
 def parse(pattern: str) -> Node:
-    """The tree of `pattern`; raises `PatternError`."""
+    """Parse `pattern` into a syntax tree. Raises `PatternError` if it is invalid."""
     return _Parser(pattern).parse()
 
 
@@ -73,7 +73,7 @@ class _Parser:
         self._flags: frozenset[str] = frozenset()
         self._groups = [_Group(self._flags)]
         self._names: set[str] = set()
-        # Where the repetition before this place began, -1 if there was none.
+        # The position of the immediately preceding repetition operator, or -1 if there is none.
         self._repetition_at = -1
 
     def parse(self) -> Node:
@@ -83,7 +83,8 @@ class _Parser:
             if character in "*+?" or (character == "{" and _BOUNDS.match(pattern, self._at)):
                 self._repeat()
                 continue
-            # RE2/J takes a brace that bounds nothing for itself, but allows no operator behind it.
+            # RE2/J treats a brace that starts no count as a literal, but rejects a repetition
+            # operator after it.
             self._repetition_at = self._at if character == "{" else -1
             if character == "(":
                 self._open()
@@ -99,7 +100,7 @@ class _Parser:
         return self._groups[0].close()
 
     def _add_one(self, character: str) -> None:
-        """What stands for one character, or for a place."""
+        """Parse one element that matches a single character or a zero-width condition."""
         sequence = self._groups[-1].sequence
         if character == "[":
             sequence.append(Character(self._bracket()))
@@ -133,7 +134,7 @@ class _Parser:
                 self._at = set_flags.end()
                 self._flags = (flags | frozenset(on)) - frozenset(off or "")
                 if end == ")":
-                    return  # for the rest of the group that is open
+                    return  # The flags apply to the rest of the enclosing group.
             elif pattern.startswith(("(?P<", "(?<"), start):
                 raise PatternError("invalid named capture", pattern[start:])
             else:
@@ -178,7 +179,7 @@ class _Parser:
             least = 1 if operator == "+" else 0
             most = 1 if operator == "?" else None
         if pattern.startswith("?", self._at):
-            self._at += 1  # takes as little as it can, which is the same to a whole name
+            self._at += 1  # A non-greedy operator makes no difference to a full match.
         if self._repetition_at >= 0:
             where = pattern[self._repetition_at : self._at]
             raise PatternError("invalid nested repetition operator", where)
@@ -215,7 +216,9 @@ class _Parser:
             sequence.append(Character(found) if found else self._literal(self._one_escaped()))
 
     def _class_escape(self) -> CharacterSet | None:
-        r"""`\d`, `\pL` and the like, if one stands here."""
+        r"""Parse a class escape such as `\d` or `\pL`, or return None if there is none at this
+        position.
+        """
         pattern, start, fold = self._pattern, self._at, "i" in self._flags
         letter = pattern[start + 1 : start + 2]
         if letter in ("p", "P"):
@@ -236,7 +239,7 @@ class _Parser:
         return found
 
     def _one_escaped(self) -> str:
-        """The character that an escape stands for."""
+        """Parse an escape sequence and return the character that it represents."""
         pattern, start = self._pattern, self._at
         letter = pattern[start + 1 : start + 2]
         if not letter:
@@ -259,7 +262,7 @@ class _Parser:
         raise PatternError("invalid escape sequence", where.group())
 
     def _bracket(self) -> CharacterSet:
-        """`[…]`"""
+        """Parse a character class in square brackets."""
         pattern, start = self._pattern, self._at
         self._at += 1
         is_negated = pattern.startswith("^", self._at)

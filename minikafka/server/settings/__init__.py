@@ -1,18 +1,20 @@
-"""Every setting of the broker, of a topic, of a group: declared once, read everywhere.
+"""Declares, parses and validates the settings of brokers, topics, groups and client metrics.
 
-The lowest room and a pure one: text in, typed values out. One declaration (`declare.setting`)
-gives parsing, validation, the default, the documentation, what DescribeConfigs says about the key,
-the rule for changing it while the broker runs, and extreme values for the simulation.
+This package performs no I/O: it turns strings into typed values. Each key has one declaration
+(`declare.setting`), which defines its parsing, validation, default and documentation, its entry in
+DescribeConfigs, and whether it can be changed at run time.
 
-| module | holds |
+| module | contents |
 |---|---|
-| `kinds`, `declare` | value types of Kafka's ConfigDef; `Setting`, `setting()`, `SettingError` |
-| `keys` | declarations by concept |
-| `keys/accepted*` | the keys that Kafka knows and minikafka takes without acting upon them |
-| `broker`, `topic`, `resources` | resolved settings of a broker, a topic; group and metrics keys |
-| `dynamic` | the effective settings of a node: its own and those altered while it runs |
-| `derived`, `consistency` | settings that follow from others; combinations that are refused |
+| `kinds`, `declare` | the value types of Kafka's ConfigDef; `Setting`, `SettingError` |
+| `keys` | the declarations, grouped by subject |
+| `keys/accepted*` | Kafka keys that minikafka accepts but does not use |
+| `broker`, `topic` | the resolved settings of a node and of a topic |
+| `resources`, `group_configs` | the configs of groups and of client metrics subscriptions |
+| `dynamic` | a node's static settings combined with its dynamic configs |
+| `derived`, `consistency` | values that are computed from other keys; invalid combinations |
 | `alter`, `describe` | IncrementalAlterConfigs and DescribeConfigs as pure functions |
-| `text_file` | the bytes of a text that somebody has saved, whatever its encoding |
-| `properties`, `environment` | `server.properties`, `KAFKA_*` variables |
+| `text_file` | encoding detection for text files |
+| `properties`, `environment` | parsers for `server.properties` and `KAFKA_*` variables |
+| `document` | the generator of docs/configuration.md |
 """

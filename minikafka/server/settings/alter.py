@@ -1,7 +1,7 @@
-"""IncrementalAlterConfigs as functions: the configs of a resource, operations, the new configs.
+"""The logic of IncrementalAlterConfigs as pure functions from old configs to new configs.
 
-KIP-339's four operations come first (`apply_operations`), then the judgement on the outcome, which
-is each resource type's own. The errors carry the protocol's code in `error_code`.
+`apply_operations` applies the four operations of KIP-339. The result is then validated by the rules
+of the resource type. Each exception has the protocol's error code in its `error_code` attribute.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,12 +19,12 @@ from minikafka.server.settings.resources import (
 )
 from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
 
-#: (key, operation, value) as in IncrementalAlterConfigsRequest
+#: A tuple of (key, operation, value), as in IncrementalAlterConfigsRequest.
 Alteration = tuple[str, int, str | None]
 
 
 class Operation(IntEnum):
-    """What IncrementalAlterConfigs does to one key."""
+    """The operations that IncrementalAlterConfigs can apply to a key."""
 
     SET = 0
     DELETE = 1
@@ -33,7 +33,7 @@ class Operation(IntEnum):
 
 
 class UnknownOperationError(SettingRequestError):
-    """An operation that is none of the four: UNKNOWN_SERVER_ERROR, as Kafka answers."""
+    """A request has an unknown operation. As in Kafka, it is reported as UNKNOWN_SERVER_ERROR."""
 
     error_code: ClassVar[int] = -1
 
@@ -43,10 +43,13 @@ def apply_operations(
     operations: Iterable[Alteration],
     definitions: Mapping[str, Setting[Any]],
 ) -> dict[str, str]:
-    """The configs after `operations`, not yet judged. `definitions` says what is a list.
+    """Apply `operations` to the configs and return the result, without validating the values.
 
-    An element is appended once and at the end; appending to a key without a value appends to its
-    default. SettingRequestError: a key twice, no value; SettingError: appending to what is no list.
+    `definitions` determines which keys are lists. APPEND adds an element at the end unless it is
+    already present, and starts from the key's default if the key is not set.
+
+    Raises SettingRequestError for a duplicate key or a missing value, and SettingError for APPEND
+    or SUBTRACT on a key that is not a list.
     """
     alterations = list(operations)
     _require_well_formed(alterations)
@@ -104,7 +107,7 @@ def _with_elements(
 def alter_topic(
     current: Mapping[str, str], operations: Iterable[Alteration], broker: BrokerSettings
 ) -> dict[str, str]:
-    """A topic's configs after `operations`; SettingError when it may not have them."""
+    """Return a topic's configs after `operations`. Raises SettingError if the result is invalid."""
     altered = apply_operations(current, operations, TopicSettings.declarations)
     validate_topic_configs(altered, broker)
     return altered
@@ -113,7 +116,7 @@ def alter_topic(
 def alter_group(
     current: Mapping[str, str], operations: Iterable[Alteration], broker: BrokerSettings
 ) -> dict[str, str]:
-    """A group's configs after `operations`; SettingError when it may not have them."""
+    """Return a group's configs after `operations`. Raises SettingError if the result is invalid."""
     altered = apply_operations(current, operations, group_settings())
     validate_group_configs(altered, broker)
     return altered
@@ -122,7 +125,10 @@ def alter_group(
 def alter_client_metrics(
     current: Mapping[str, str], operations: Iterable[Alteration]
 ) -> dict[str, str]:
-    """A subscription's configs after `operations`. Its lists are set whole, never appended to."""
+    """Return a client metrics subscription's configs after `operations`, or raise SettingError.
+
+    APPEND and SUBTRACT are not supported for subscriptions.
+    """
     altered = apply_operations(current, operations, {})
     validate_client_metrics_configs(altered)
     return altered
@@ -135,10 +141,11 @@ def alter_broker(
     *,
     cluster_wide: bool,
 ) -> dict[str, str]:
-    """A broker's dynamic configs after `operations`, or with `cluster_wide` those of all brokers.
+    """Return the dynamic configs of one broker, or the cluster-wide defaults, after `operations`.
 
-    Keys that nobody knows are taken, as Kafka takes them (a plugin may read them). All refusals
-    but that of appending are SettingRequestErrors.
+    As in Kafka, unknown keys are accepted, because a plugin might read them. APPEND or SUBTRACT on
+    a key that is not a list raises SettingError. All other invalid changes raise
+    SettingRequestError.
     """
     alterations = list(operations)
     lists = {key: declared for key, _, _ in alterations if (declared := find_setting(key))}
@@ -149,7 +156,8 @@ def alter_broker(
         providers = (*broker.config_providers, *parse_list(altered.get("config.providers", "")))
         for key, text in changed.items():
             if any(f"${{{name}:" in text for name in providers):
-                # Resolving it would let any client read this node's files and environment.
+                # Resolving the reference would let any client read this node's files and
+                # environment.
                 raise SettingError(key, "${…}", "config providers are only read at the start")
             declared = find_setting(unprefixed(key))
             if declared is not None:
@@ -161,14 +169,19 @@ def alter_broker(
 
 
 def _require_connections(broker: BrokerSettings) -> None:
-    """Kafka starts with a rate of 0 (it then lets one in each second), but takes none later."""
+    """Reject a connection creation rate of 0 in a dynamic change.
+
+    Kafka accepts that rate only at startup, where it means one connection per second.
+    """
     key = "max.connection.creation.rate"
     if 0 in {broker.value(key), *(broker.of_listener(each.name, key) for each in broker.listeners)}:
         raise SettingError(key, "0", "must be at least 1", f"Invalid {key} 0")
 
 
 def require_dynamic(keys: Iterable[str], *, cluster_wide: bool) -> None:
-    """SettingRequestError when a running broker (or all of them at once) cannot change `keys`."""
+    """Raise SettingRequestError unless all `keys` can be changed at run time at the requested
+    level.
+    """
     fixed, per_listener, per_broker = [], [], []
     for key in keys:
         declared = find_setting(unprefixed(key))

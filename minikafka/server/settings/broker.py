@@ -1,4 +1,6 @@
-"""`BrokerSettings`: every setting that a node reads, typed, checked one by one and together."""
+"""`BrokerSettings`, the typed and validated settings of a node, and lookup functions for their
+keys.
+"""
 
 from collections.abc import Mapping
 from typing import Any, Protocol
@@ -18,37 +20,39 @@ __all__ = ["BrokerSettings", "Listener", "Voter", "find_setting", "unknown_keys"
 
 
 class DynamicConfigs(Protocol):
-    """The broker configs that were altered at run time (KIP-226), as the metadata has them."""
+    """The dynamic broker configs (KIP-226) that are stored in the cluster metadata."""
 
     @property
     def cluster_configs(self) -> Mapping[str, str]:
-        """Those for all brokers."""
+        """The dynamic configs that apply to all brokers."""
 
     def broker_configs(self, broker_id: int) -> Mapping[str, str]:
-        """Those for one broker."""
+        """Return the dynamic configs that apply to one broker."""
 
 
 class BrokerSettings(NodeSettings):
-    """The settings of one node: one attribute per key that minikafka reads, dots as underscores.
+    """The settings of one node. Each key is an attribute, with underscores in place of dots.
 
-    Unset keys that are filled from others hold the result: `log_dirs` (from `log.dir`),
-    `log_retention_ms` (from minutes or hours; -1 is for ever), `log_roll_ms`,
-    `log_roll_jitter_ms`, `log_flush_interval_ms`, `inter_broker_listener_name`.
-    `advertised_listeners` is empty when nothing is advertised; every `Listener` has its security
-    protocol. Keys that are only accepted are in `originals` alone.
+    Some attributes are computed from other keys when their own key is not set: `log_dirs` (from
+    `log.dir`), `log_retention_ms` (from minutes or hours, with -1 for unlimited), `log_roll_ms`,
+    `log_roll_jitter_ms`, `log_flush_interval_ms` and `inter_broker_listener_name`.
+
+    `advertised_listeners` is empty if that key is not set. Every `Listener` has its security
+    protocol filled in. The keys in `keys.accepted` have no attribute and appear only in
+    `originals`.
     """
 
     @classmethod
     def parse(
         cls, values: Mapping[str, str], system_properties: Mapping[str, str] | None = None
     ) -> "BrokerSettings":
-        """The settings that `values` (key → text) describe; unknown keys are passed over.
+        """Parse and validate settings from their string values. Unknown keys are ignored.
 
-        Without `process.roles` they describe a node that stands alone: `parse({})` is a broker
-        and controller with id 1 on port 9092.
+        Without `process.roles`, the result describes a standalone node. For example, `parse({})` is
+        a combined broker and controller with id 1 on port 9092.
 
-        SettingError: a value that its key does not take, a required key that is missing, or keys
-        that contradict each other.
+        Raises SettingError if a value is invalid, a required key is missing, or keys contradict
+        each other.
         """
         given = with_node_and_broker_id(dict(values))
         if "process.roles" not in given:
@@ -75,14 +79,17 @@ class BrokerSettings(NodeSettings):
     def with_dynamic(
         self, cluster_dynamic: Mapping[str, str], broker_dynamic: Mapping[str, str]
     ) -> "BrokerSettings":
-        """The settings in effect under configs altered at run time (KIP-226)."""
+        """Return new settings in which the given dynamic configs (KIP-226) override the static
+        values.
+        """
         values = {**self.originals, **cluster_dynamic, **broker_dynamic}
         return BrokerSettings.parse(values, self.system_properties)
 
     def value(self, key: str, dynamic: DynamicConfigs | None = None) -> Any:
-        """The value of any known broker key, also of one that is only accepted.
+        """Return the value of any known broker key, including keys that minikafka accepts but does
+        not use.
 
-        `dynamic` overrides it if the key can be altered at run time.
+        If the key can be changed at run time, a value in `dynamic` takes precedence.
         """
         declared = find_setting(key)
         assert declared is not None, f"{key} is not a broker key"
@@ -96,14 +103,18 @@ class BrokerSettings(NodeSettings):
         return declared.default if text is None else declared.parse(text)
 
     def of_listener(self, name: str, key: str) -> Any:
-        """The value of `key` on this listener: `listener.name.NAME.KEY`, else that of the key."""
+        """Return the value of `key` for one listener: `listener.name.NAME.KEY` if set, or else the
+        plain key.
+        """
         text = self.originals.get(f"listener.name.{name.lower()}.{key}")
         declared = find_setting(key)
         assert declared is not None, f"{key} is not a broker key"
         return self.value(key) if text is None else declared.parse(text)
 
     def without_effect(self) -> list[str]:
-        """Keys that were set to something, that nothing acts upon and that somebody relies on."""
+        """Return the keys that have a non-default value but no effect, and that deserve a startup
+        warning.
+        """
         known = ((key, find_setting(key)) for key in self.originals)
         return [
             key
@@ -120,20 +131,20 @@ class BrokerSettings(NodeSettings):
         return "controller" in self.process_roles
 
     def broker_listeners(self) -> tuple[Listener, ...]:
-        """The listeners for clients and other brokers."""
+        """Return the listeners for clients and other brokers."""
         names = self.controller_listener_names
         return tuple(listener for listener in self.listeners if listener.name not in names)
 
     def controller_listeners(self) -> tuple[Listener, ...]:
-        """The listeners for controllers, in the order of `controller.listener.names`."""
+        """Return this node's controller listeners, in the order of `controller.listener.names`."""
         by_name = {listener.name: listener for listener in self.listeners}
         return tuple(by_name[name] for name in self.controller_listener_names if name in by_name)
 
     def advertised(self, listener_name: str) -> Listener | None:
-        """What others are told to connect to for `listener_name`; None: it is not advertised.
+        """Return the advertised endpoint of a listener, or None if the listener is not advertised.
 
-        Host "" stands for the address by which the asking client came, port 0 for the port that
-        the socket was bound to.
+        An empty host means the local address to which the client connected. Port 0 means the port
+        that the socket was bound to.
         """
         told = self.advertised_listeners or self.broker_listeners()
         for listener in told:
@@ -142,13 +153,14 @@ class BrokerSettings(NodeSettings):
         return None
 
 
-_ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # compared, not bound
+_ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # These addresses are only compared, never bound.
 
 
 def find_setting(key: str) -> Setting[Any] | None:
-    """The declaration of a broker key, also of one that is only accepted; None: unknown.
+    """Return the declaration of a broker key, including accepted but unused keys, or None if
+    unknown.
 
-    `listener.name.NAME.KEY` and `listener.name.NAME.MECHANISM.KEY` are KEY for one listener.
+    Pass a key with a listener prefix through `unprefixed` first.
     """
     declared = BrokerSettings.declarations.get(key)
     if declared is None:
@@ -157,7 +169,7 @@ def find_setting(key: str) -> Setting[Any] | None:
 
 
 def unprefixed(key: str) -> str:
-    """`listener.name.NAME.KEY` and `listener.name.NAME.MECHANISM.KEY` → KEY."""
+    """Strip the prefix `listener.name.NAME.` or `listener.name.NAME.MECHANISM.` from a key."""
     if not key.startswith("listener.name."):
         return key
     rest = key.removeprefix("listener.name.").partition(".")[2]
@@ -165,11 +177,13 @@ def unprefixed(key: str) -> str:
 
 
 def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
-    """The keys that neither Kafka nor minikafka has, each with the known key it may have meant."""
+    """Return (key, suggestion) for each unknown key. The suggestion is a similar known key, or
+    None.
+    """
     unknown = [key for key in values if find_setting(key) is None and not _belongs_to_plugin(key)]
     if not unknown:
         return []
-    import difflib  # costs 3 ms, and only a typing error needs it
+    import difflib  # The import takes 3 ms and is needed only for unknown keys.
 
     known = [*BrokerSettings.declarations, *accepted_settings()]
     found = []
@@ -184,7 +198,7 @@ def unknown_keys(values: Mapping[str, str]) -> list[tuple[str, str | None]]:
 def _belongs_to_plugin(key: str) -> bool:
     if key.startswith(("rsm.config.", "rlmm.config.", "config.providers.")):
         return True
-    # As in Kafka, the names of listeners and mechanisms are read in lower case only.
+    # As in Kafka, listener and mechanism names in a key must be lowercase.
     return (
         key.startswith("listener.name.")
         and key.islower()

@@ -1,4 +1,4 @@
-"""Combinations of settings that are refused. The rules are those of Kafka's own start."""
+"""Rejects invalid combinations of settings, using the same rules as Kafka does at startup."""
 
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.derived import security_protocols
@@ -9,7 +9,7 @@ _MEBIBYTE = 1024 * 1024
 
 
 def require_consistent(settings: NodeSettings) -> None:
-    """SettingError when settings contradict each other."""
+    """Raise SettingError if the settings contradict each other."""
     _require_distinct(settings)
     _require_quorum(settings)
     _require_controller_listeners(settings)

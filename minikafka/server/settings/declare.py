@@ -1,8 +1,8 @@
-"""`setting()`: the one declaration from which everything about a configuration key follows.
+"""The `setting()` function, which declares a configuration key with all of its properties.
 
-A declaration stands in the body of a class derived from `Declared` and is a non-data descriptor:
-on the class it is the `Setting` itself, on an instance the instance's own value of the same name
-wins, so that reading a setting on a hot path is a plain attribute access.
+A declaration is a class attribute of a subclass of `Declared`, and is a non-data descriptor. On the
+class, the attribute is the `Setting` object. On an instance, the parsed value of the same name
+hides it, so reading a setting on a hot path is a plain attribute access.
 """
 
 from collections.abc import Callable, Iterator
@@ -12,14 +12,17 @@ from minikafka.server.settings.kinds import LIST_TYPE, Kind, java_list, parse_li
 
 T = TypeVar("T")
 
-#: How a broker key may be changed while the broker runs (KIP-226); None: only by a restart.
+#: The level at which a broker key can be changed at run time (KIP-226). A key without one needs a
+#: restart.
 Dynamic = Literal["per-broker", "cluster-wide"]
 
 
 class SettingError(ValueError):
-    """A value that a key does not take. `str()` is the text to answer with."""
+    """A setting has an invalid value. `str()` of the exception is the message for the client or
+    operator.
+    """
 
-    #: the protocol's error code: INVALID_CONFIG
+    #: The protocol's error code, INVALID_CONFIG.
     error_code: ClassVar[int] = 40
 
     def __init__(self, key: str, value: str | None, allowed: str, text: str | None = None) -> None:
@@ -31,13 +34,15 @@ class SettingError(ValueError):
 
 
 class SettingRequestError(SettingError):
-    """A change of settings that makes no sense whatever the value: INVALID_REQUEST."""
+    """A request to change settings is invalid. It is reported as INVALID_REQUEST."""
 
     error_code: ClassVar[int] = 42
 
 
 class Setting(Generic[T]):
-    """One configuration key: parser, bounds, default, documentation, dynamic-update rule."""
+    """The declaration of one configuration key. `setting()` creates it and describes its
+    attributes.
+    """
 
     __slots__ = (
         "acted_upon",
@@ -95,7 +100,10 @@ class Setting(Generic[T]):
         return f"Setting({self.key})"
 
     def parse(self, text: str) -> T:
-        """The typed value of `text`; SettingError when the key does not take it."""
+        """Parse and validate a string as a value of this key.
+
+        Raises SettingError if it is invalid.
+        """
         try:
             if self.kind.config_type == LIST_TYPE:
                 self._require_whole_list(text)
@@ -137,18 +145,20 @@ class Setting(Generic[T]):
                 raise SettingError(self.key, word, reason)
 
     def text(self, value: T | None) -> str | None:
-        """The form in which DescribeConfigs shows `value`."""
+        """Format a parsed value as DescribeConfigs shows it."""
         return None if value is None else self.kind.text(value)
 
     def normal(self, text: str) -> str | None:
-        """`text` as DescribeConfigs shows it: trimmed, numbers and booleans in Java's form."""
+        """Normalize a string value for DescribeConfigs: trim it, and format numbers and booleans as
+        Java does.
+        """
         if self.kind.config_type == LIST_TYPE:
             return ",".join(parse_list(text))
         return self.kind.text(self.kind.parse(text))
 
     @property
     def default_text(self) -> str | None:
-        """The default as DescribeConfigs shows it; None when the key is unset by default."""
+        """The default value as DescribeConfigs shows it, or None if the key is unset by default."""
         return self.text(self.default)
 
 
@@ -172,15 +182,27 @@ def setting(
     relied_upon: bool = False,
     allow_empty: bool = True,
 ) -> Setting[T]:
-    """Declares one key.
+    """Declare a configuration key.
 
-    `check` returns the reason why a value is refused, or None. `synonyms` are the keys that give
-    the value when this one is unset, best first: broker keys for a topic's, coarser units for a
-    broker's. `hostile` are the values from which the simulation draws. `internal` keys are ours,
-    not Kafka's, and are described only when somebody set them. `acted_upon=False`: parsed,
-    validated and described, but nothing in minikafka reads it yet; `relied_upon` besides: who sets
-    it counts on it, and is told when the node starts. `allow_empty=False`: a list needs at least
-    one value.
+    Args:
+        key: The name of the key.
+        default: The value if the key is not set.
+        kind: The value type.
+        doc: The description for docs/configuration.md and for DescribeConfigs.
+        at_least: The minimum value.
+        at_most: The maximum value.
+        one_of: The allowed values, or the allowed elements of a list.
+        check: A function that returns the reason why a value is invalid, or None if it is valid.
+        dynamic: The level at which the key can be changed at run time, if it can.
+        sensitive: Whether DescribeConfigs hides the value.
+        synonyms: The keys that supply the value if this key is not set, in order of precedence.
+            These are broker keys for a topic key, and keys with coarser units for a broker key.
+        required: Whether the reference marks the key as required.
+        internal: Whether DescribeConfigs lists the key only if it has been set.
+        acted_upon: False if the key is validated and described, but has no effect in minikafka.
+        relied_upon: Whether a node warns at startup if this ineffective key has a non-default
+            value.
+        allow_empty: False if a list must have at least one element.
     """
     made: Setting[T] = Setting()
     made.key = key
@@ -205,17 +227,19 @@ def setting(
 
 
 def optional(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:
-    """A key that is unset by default, which means something of its own to its reader."""
+    """Declare a key whose value is None if it is not set."""
     return setting(key, None, kind=cast(Kind[T | None], kind), **rest)
 
 
 def filled(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T]:
-    """A key that is unset by default and then filled from others: its reader never sees None."""
+    """Declare a key whose value is computed from other keys if it is not set, so it
+    is never None.
+    """
     return setting(key, cast(T, None), kind=kind, **rest)
 
 
 def one_of_any_case(*choices: str) -> Callable[[str], str | None]:
-    """A `check` for words whose case does not matter."""
+    """Create a `check` function that accepts the given uppercase choices in any letter case."""
 
     def reason(word: str) -> str | None:
         if word.upper() in choices:
@@ -226,9 +250,11 @@ def one_of_any_case(*choices: str) -> Callable[[str], str | None]:
 
 
 class Declared:
-    """A bundle of declarations; its instances hold one value for each, under the same name."""
+    """The base class for a group of setting declarations. An instance holds a value for each of
+    them.
+    """
 
-    #: key → declaration, of this class and all its bases, in the order of declaration
+    #: The declarations of this class and its base classes by key, in declaration order.
     declarations: ClassVar[dict[str, Setting[Any]]] = {}
 
     def __init_subclass__(cls) -> None:
@@ -238,10 +264,10 @@ class Declared:
         cls.declarations = found
 
     def _assign(self, values: dict[str, Any]) -> None:
-        """Sets all values at once (attribute → value)."""
+        """Set the values of the settings from a dict that is keyed by attribute name."""
         self.__dict__.update(values)
 
     def values(self) -> Iterator[tuple[Setting[Any], Any]]:
-        """Each declaration with this instance's value."""
+        """Iterate over (declaration, value) for all settings of this instance."""
         held = self.__dict__
         return ((s, held[s.attribute]) for s in type(self).declarations.values())

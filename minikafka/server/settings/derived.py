@@ -1,4 +1,6 @@
-"""Settings that follow from others: a node without roles, two names of one key, keys left unset."""
+"""Computes settings from other settings: standalone defaults, aliases, and fallbacks for unset
+keys.
+"""
 
 from typing import Any
 
@@ -17,10 +19,10 @@ _HOUR_MS = 60 * _MINUTE_MS
 
 
 def standalone(values: dict[str, str]) -> dict[str, str]:
-    """`values` completed to a node that is a broker, a controller and its quorum's only voter.
+    """Complete `values` for a standalone node, which is a broker, a controller and the only voter.
 
-    Its node id is 1 and clients find it at port 9092 of all interfaces, unless the values say
-    otherwise; the controller listens on a free port of the loopback interface.
+    Unless `values` says otherwise, the node id is 1, clients connect to port 9092 on any interface,
+    and the controller listens on a free loopback port.
     """
     names = values.get("controller.listener.names", "CONTROLLER")
     controller = names.split(",")[0].strip().upper()
@@ -45,7 +47,10 @@ def standalone(values: dict[str, str]) -> dict[str, str]:
 
 
 def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:
-    """`node.id` and `broker.id` are one number under two names; either gives the other."""
+    """Copy `node.id` to its alias `broker.id` or the reverse.
+
+    Raises SettingError if they differ.
+    """
     node_id, broker_id = values.get("node.id"), values.get("broker.id")
     if node_id is None and broker_id is not None:
         return {**values, "node.id": broker_id}
@@ -59,7 +64,10 @@ def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:
 
 
 def fill_from_others(settings: NodeSettings) -> None:
-    """Give every `filled` setting its value."""
+    """Compute the values of the unset keys that were declared with `filled`, and normalize names.
+
+    Raises SettingError if a required key is missing or a listener has no security protocol.
+    """
     held = settings.__dict__
     given = settings.originals
     for key in ("process.roles", "node.id", "controller.listener.names"):
@@ -112,10 +120,11 @@ def _fill_listeners(settings: NodeSettings, held: dict[str, Any]) -> None:
 
 
 def security_protocols(settings: NodeSettings) -> dict[str, str]:
-    """Listener name → security protocol.
+    """Return the security protocol of each listener name.
 
-    Controller listeners that nobody mapped are plaintext, but only while the map is the default
-    and no listener is called by another protocol: nobody shall talk in clear by mistake.
+    A controller listener without a mapping defaults to PLAINTEXT only if
+    `listener.security.protocol.map` is not set and no listener is named after a secure protocol.
+    This prevents unencrypted controller traffic by mistake.
     """
     protocols = parse_protocol_map(settings.listener_security_protocol_map)
     names = {*settings.controller_listener_names, *(each.name for each in settings.listeners)}

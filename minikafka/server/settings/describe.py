@@ -1,8 +1,9 @@
-"""DescribeConfigs as functions: every key of a resource with its value and where that came from.
+"""The logic of DescribeConfigs as pure functions that list each key with its value and source.
 
-Values are texts in Java's form; sensitive ones are None. `synonyms` is the whole chain of sources,
-best first, including the one in effect; a topic's key goes on in the broker key that gives its
-default. Entries are sorted by name (Kafka's own order is that of a Java hash table).
+Values are strings in Java's format, and sensitive values are None. `synonyms` lists all sources of
+a value in order of precedence, including the effective one. For a topic key, the list continues
+with the broker key that supplies the default. Entries are sorted by name, whereas Kafka returns
+them in the order of a Java hash table.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -20,7 +21,7 @@ _NOTHING: Final[Mapping[str, str]] = {}
 
 
 class Source(IntEnum):
-    """Where a value comes from: `config_source` of DescribeConfigs."""
+    """The source of a config value, as reported in the `config_source` field of DescribeConfigs."""
 
     TOPIC = 1
     DYNAMIC_BROKER = 2
@@ -32,12 +33,12 @@ class Source(IntEnum):
     GROUP = 8
 
 
-#: (key, value, source)
+#: A tuple of (key, value, source).
 Synonym = tuple[str, str | None, int]
 
 
 class ConfigEntry(NamedTuple):
-    """One key of a resource, in the fields of DescribeConfigsResponse."""
+    """The description of one config key, with the fields of DescribeConfigsResponse."""
 
     name: str
     value: str | None
@@ -50,7 +51,9 @@ class ConfigEntry(NamedTuple):
 
 
 class _BrokerSources:
-    """The four places that a broker key's value may come from, best first."""
+    """The sources of a broker key in order of precedence: per-broker, cluster-wide, static and
+    default.
+    """
 
     __slots__ = ("maps",)
 
@@ -67,9 +70,11 @@ class _BrokerSources:
         )
 
     def chain(self, key: str) -> tuple[Synonym, ...]:
-        """All sources of `key` and of its synonyms, from the first that names `key` itself on.
+        """Return the sources of `key` and its synonyms, starting at the first source that sets
+        `key` itself.
 
-        So coarser units (`log.retention.hours`) show only behind the key, as with Kafka.
+        As in Kafka, a key with a coarser unit such as `log.retention.hours` is therefore listed
+        only after the key itself.
         """
         base = unprefixed(key)
         declared = find_setting(base)
@@ -96,7 +101,7 @@ def describe_topic(
     cluster_dynamic: Mapping[str, str] = _NOTHING,
     keys: Collection[str] | None = None,
 ) -> list[ConfigEntry]:
-    """A topic's configs; `keys` None or empty: all."""
+    """Describe a topic's configs. If `keys` is None or empty, describe all of them."""
     resolved = TopicSettings.resolve(overrides, broker, broker_dynamic, cluster_dynamic)
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     entries = []
@@ -120,8 +125,12 @@ def describe_new_topic(
     broker_dynamic: Mapping[str, str] = _NOTHING,
     cluster_dynamic: Mapping[str, str] = _NOTHING,
 ) -> list[ConfigEntry]:
-    """The same as CreateTopics tells it: values as they were given, and coarser units
-    (`log.retention.hours`) of the configuration file are where a value comes from."""
+    """Describe a topic's configs for a CreateTopics response.
+
+    Unlike in `describe_topic`, the topic's own values are not normalized. Also, the static
+    configuration counts as the source if it sets the default in a coarser unit, such as
+    `log.retention.hours`.
+    """
     entries = []
     for entry in describe_topic(overrides, broker, broker_dynamic, cluster_dynamic):
         if entry.source == Source.TOPIC:
@@ -134,7 +143,9 @@ def describe_new_topic(
 
 
 def _is_in_file(key: str, broker: BrokerSettings) -> bool:
-    """Whether the file gives a topic's default, in any unit."""
+    """Return whether the broker's static configuration sets the default of a topic key, in any
+    unit.
+    """
     for default_key in TopicSettings.declarations[key].synonyms:
         declared = find_setting(default_key)
         names = (default_key, *(declared.synonyms if declared is not None else ()))
@@ -149,8 +160,10 @@ def describe_broker(
     cluster_dynamic: Mapping[str, str] = _NOTHING,
     keys: Collection[str] | None = None,
 ) -> list[ConfigEntry]:
-    """The broker's own configs; `keys` None or empty: all. Unknown keys that were set are shown
-    without their value, for nobody can say whether it is a secret."""
+    """Describe a broker's configs. If `keys` is None or empty, describe all of them.
+
+    Unknown keys that are set are listed without their value, because the value might be a secret.
+    """
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     given = {**broker.originals, **cluster_dynamic, **broker_dynamic}
     names = set(given)
@@ -162,7 +175,7 @@ def describe_broker(
 def describe_cluster_defaults(
     cluster_dynamic: Mapping[str, str], keys: Collection[str] | None = None
 ) -> list[ConfigEntry]:
-    """The broker resource without a name: only what was altered for all brokers."""
+    """Describe the default broker resource, which has only the cluster-wide dynamic configs."""
     return [
         _broker_entry(name, ((name, cluster_dynamic[name], Source.DYNAMIC_CLUSTER),))
         for name in _chosen(cluster_dynamic, keys)
@@ -176,7 +189,10 @@ def describe_group(
     cluster_dynamic: Mapping[str, str] = _NOTHING,
     keys: Collection[str] | None = None,
 ) -> list[ConfigEntry]:
-    """A group's configs; a group that nobody configured has the defaults."""
+    """Describe a group's configs.
+
+    Keys that the group does not override have their default values.
+    """
     sources = _BrokerSources(broker, broker_dynamic, cluster_dynamic)
     entries = []
     for key, declared in _wanted(group_settings(), keys):
@@ -195,7 +211,7 @@ def describe_group(
 def describe_client_metrics(
     overrides: Mapping[str, str], keys: Collection[str] | None = None
 ) -> list[ConfigEntry]:
-    """The configs of a client-metrics subscription."""
+    """Describe the configs of a client metrics subscription."""
     entries = []
     for key, declared in _wanted(client_metrics_settings(), keys):
         own = overrides.get(key)
@@ -206,7 +222,7 @@ def describe_client_metrics(
 
 
 def is_sensitive(name: str) -> bool:
-    """Whether the value of a broker's key is kept secret, as that of any key that is not known."""
+    """Return whether the value of a broker key must be hidden. Unknown keys count as sensitive."""
     declared = find_setting(unprefixed(name))
     return declared is None or declared.sensitive
 

@@ -1,7 +1,7 @@
-"""The effective settings of a node: its own, and over them the dynamic configs (KIP-226).
+"""Combines a node's static settings with the dynamic configs in the metadata (KIP-226).
 
-`settings_in_effect` makes them, at the start and after each change. DescribeConfigs, the checks of
-a change and the parts that use a setting all read the same result.
+The node calls `settings_in_effect` at startup and after each change. DescribeConfigs, the
+validation of changes and the components that use the settings all read the same result.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from minikafka.server.settings.broker import BrokerSettings, find_setting, unprefixed
 from minikafka.server.settings.declare import SettingError
 
-#: TLS keys that a running broker takes for one listener only, never for all of them
+#: The TLS keys that can be changed at run time only with a listener prefix.
 ONE_LISTENER: Final = frozenset(
     {
         "ssl.key.password",
@@ -28,9 +28,10 @@ ONE_LISTENER: Final = frozenset(
 
 
 class InEffect(NamedTuple):
-    """`settings` are the outcome of the node's own and of both maps, which hold what takes part.
+    """A node's effective settings, and the dynamic configs that contributed to them.
 
-    `ignored`: keys in the metadata that a running node does not take, or not with these values.
+    `ignored` lists the keys in the metadata that were left out because they are not dynamic or
+    their values are invalid on this node.
     """
 
     settings: BrokerSettings
@@ -42,9 +43,10 @@ class InEffect(NamedTuple):
 def settings_in_effect(
     own: BrokerSettings, cluster_configs: Mapping[str, str], broker_configs: Mapping[str, str]
 ) -> InEffect:
-    """What holds on a node that was started with `own`.
+    """Apply the dynamic configs to `own`, the settings with which the node was started.
 
-    Metadata may hold what this node would refuse: another node, with another file, took it.
+    Invalid configs are ignored. The metadata can contain them because they were validated by
+    another node with a different configuration file.
     """
     if not cluster_configs and not broker_configs:
         return InEffect(own, cluster_configs, broker_configs, ())
@@ -62,19 +64,21 @@ def settings_in_effect(
             wrong = broker if error.key in broker else cluster
             if error.key in wrong:
                 del wrong[error.key]
-            else:  # the fault is in how several fit together
+            else:  # The error comes from a combination of keys, so drop keys until it disappears.
                 (broker or cluster).popitem()
     ignored = (cluster_configs.keys() - cluster) | (broker_configs.keys() - broker)
     return InEffect(settings, cluster, broker, tuple(sorted(ignored)))
 
 
 def is_dynamic(key: str) -> bool:
-    """Whether a running broker takes this key; it takes what nobody knows, for a plugin may."""
+    """Return whether a key can be changed at run time. Unknown keys can, because a plugin might use
+    them.
+    """
     declared = find_setting(unprefixed(key))
     return declared is None or (declared.dynamic is not None and key not in ONE_LISTENER)
 
 
 def is_per_broker(key: str) -> bool:
-    """Whether a running broker takes this key for itself only, not for all brokers."""
+    """Return whether a dynamic key can be set only for a single broker, and not cluster-wide."""
     declared = find_setting(unprefixed(key))
     return declared is not None and declared.dynamic == "per-broker"

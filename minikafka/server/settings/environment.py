@@ -1,12 +1,12 @@
-"""`KAFKA_*` environment variables as settings, the way the container image apache/kafka reads them.
+"""Converts `KAFKA_*` environment variables to settings, as the apache/kafka container image does.
 
-`KAFKA_LOG_RETENTION_MS` is `log.retention.ms`: the prefix goes, `_` becomes a dot, `__` an
-underscore, `___` a hyphen (Confluent's images have the last two the other way round; both occur
-only in the names of listeners and mechanisms).
+`KAFKA_LOG_RETENTION_MS` sets `log.retention.ms`. The prefix is removed, `_` becomes a dot, `__` an
+underscore, and `___` a hyphen. Confluent's images swap the last two, which occur only in the names
+of listeners and mechanisms.
 
-An environment holds other things too (`KAFKA_HOME`, `KAFKA_OPTS`, the `KAFKA_PORT` of a Kubernetes
-service called kafka): what is no key is passed over in silence, unless it is so close to one that a
-typing error is likely.
+The environment also contains unrelated variables, such as `KAFKA_HOME` or the `KAFKA_PORT` of a
+Kubernetes service named kafka. A variable that matches no key is therefore ignored silently, unless
+it is similar enough to a key to be a likely typo.
 """
 
 from collections.abc import Mapping
@@ -16,7 +16,7 @@ from minikafka.server.settings.broker import unknown_keys
 
 PREFIX: Final = "KAFKA_"
 
-#: variables of Kafka's scripts and images; what they say is for a Java machine
+#: Variables that Kafka's scripts and images use for other purposes than broker settings.
 _SCRIPT_VARIABLES: Final = frozenset(
     {
         "KAFKA_CLUSTER_ID",
@@ -30,7 +30,8 @@ _SCRIPT_VARIABLES: Final = frozenset(
     }
 )
 
-#: variables of the images that name a file, and the key that gets its path or its content
+#: Variables of the images that name a file, each with the key that receives the file's path or
+#: content.
 STORE_VARIABLES: Final = {
     "KAFKA_SSL_KEYSTORE_FILENAME": "ssl.keystore.location",
     "KAFKA_SSL_KEYSTORE_CREDENTIALS": "ssl.keystore.password",
@@ -41,13 +42,16 @@ STORE_VARIABLES: Final = {
 
 
 def key_of(variable: str) -> str | None:
-    """The setting that an environment variable names; None when it is not meant as one."""
+    """Return the key that an environment variable sets, or None if the variable is
+    not a setting.
+    """
     if not variable.startswith(PREFIX) or variable in _SCRIPT_VARIABLES | STORE_VARIABLES.keys():
         return None
     if variable.endswith("_OPTS") or "LOG4J" in variable or variable.startswith("KAFKA_DEBUG_"):
         return None
     name = variable.removeprefix(PREFIX).lower()
-    # Longest first; capitals stand in for the results, as the name has none left.
+    # Replace the longest runs first. Capital letters are safe placeholders, because the name is
+    # lowercase.
     key = name.replace("___", "H").replace("__", "U").replace("_", ".")
     return key.replace("H", "-").replace("U", "_")
 
@@ -55,7 +59,9 @@ def key_of(variable: str) -> str | None:
 def from_environment(
     environ: Mapping[str, str],
 ) -> tuple[dict[str, str], list[tuple[str, str | None]]]:
-    """The settings in `environ`, and (variable, key that was probably meant) of likely mistakes."""
+    """Return the known settings in `environ`, and (variable, suggested key) for each
+    likely typo.
+    """
     variables = {key: name for name in sorted(environ) if (key := key_of(name)) is not None}
     found = {key: environ[variable] for key, variable in variables.items()}
     unknown = unknown_keys(found)

@@ -1,4 +1,4 @@
-"""The configs in effect for a group (ConfigResource GROUP): its own, else the broker's."""
+"""Resolves a group's effective configs from its own overrides and the broker's defaults."""
 
 from collections.abc import Mapping
 from typing import NamedTuple, Protocol
@@ -10,14 +10,16 @@ _MAX_REMEMBERED = 1000
 
 
 class ConfigSource(DynamicConfigs, Protocol):
-    """The configs that the metadata has."""
+    """The dynamic broker and group configs that are stored in the cluster metadata."""
 
     def group_configs(self, group_id: str) -> Mapping[str, str]:
-        """Those of one group."""
+        """Return the configs that are set for one group."""
 
 
 class DeliveryConfig(NamedTuple):
-    """How the leader of a partition hands its records to a share group (KIP-932)."""
+    """The configs that control how a partition leader delivers records to a share
+    group (KIP-932).
+    """
 
     record_lock_duration_ms: int
     delivery_count_limit: int
@@ -25,25 +27,28 @@ class DeliveryConfig(NamedTuple):
     renew_acknowledge_enable: bool
     read_committed: bool
     auto_offset_reset: str
-    """`earliest`, `latest` or `by_duration:` and an ISO 8601 duration."""
+    """Either `earliest`, `latest`, or `by_duration:` followed by an ISO 8601 duration."""
 
 
 class GroupConfigs:
-    """Looks values up where they are: a change is in force with the next request."""
+    """Looks up group configs in the current metadata, so that a change applies to the
+    next request.
+    """
 
     __slots__ = ("_broker", "_deliveries", "_source")
 
     def __init__(self, broker: BrokerSettings, source: ConfigSource) -> None:
         self._broker = broker
         self._source = source
-        # By the own configs that they come of: resolving is a tenth of a share fetch.
+        # A cache keyed by the group's own configs. Resolving them would take a tenth of a share
+        # fetch's time.
         self._deliveries: dict[tuple[tuple[str, str], ...], DeliveryConfig] = {}
 
     def number(self, group_id: str, key: str) -> int:
-        """The value of a group's `key`, whose default is the broker's `group.KEY`.
+        """Return the value of a group's numeric config, which defaults to the broker's `group.KEY`.
 
-        One that was set under other limits of the broker counts as the nearest that is allowed
-        today.
+        The value is clamped to the broker's current limits, which may have changed since it was
+        set.
         """
         broker = self._broker
         text = self._source.group_configs(group_id).get(key)
@@ -56,7 +61,7 @@ class GroupConfigs:
         return value if lowest is None else max(value, int(broker.value(lowest)))
 
     def delivery(self, group_id: str) -> DeliveryConfig:
-        """What holds for a share group."""
+        """Return the effective delivery configs of a share group."""
         own = self._source.group_configs(group_id)
         texts = tuple(own.items())
         if texts in self._deliveries:

@@ -1,6 +1,6 @@
-"""Limits between the settings of groups: a default must lie within what single groups may have.
+"""Checks that the broker's defaults for groups lie between the configured minimums and maximums.
 
-The rules and their order are those of Kafka's own start.
+The rules and their order are the same as in Kafka's startup checks.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -20,13 +20,14 @@ _BOUNDED = {
     ),
     "streams": ("heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
 }
-"""By kind of group: what has a `group.KIND.min.…` and a `group.KIND.max.…` beside it."""
+"""For each group type, the settings that have `group.TYPE.min.…` and `group.TYPE.max.…` limits."""
 
 
 def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) -> None:
-    """SettingError when settings of groups contradict each other; the defaults do not.
+    """Raise SettingError if the broker's group settings contradict each other.
 
-    `given` has the keys that were set, `value` tells that of any key.
+    `given` contains the keys that were set, and `value` returns the value of any key. Group types
+    that have only default values are skipped.
     """
     for kind, bounded in _BOUNDED.items():
         prefix = f"group.{kind}."
@@ -41,7 +42,9 @@ def require_group_limits(given: Mapping[str, str], value: Callable[[str], Any]) 
 
 
 def _ordered(prefix: str, bounded: Iterable[str]) -> Iterable[tuple[str, str, bool]]:
-    """(smaller, larger, whether they may be equal)"""
+    """Yield (smaller key, larger key, whether they may be equal) for each constraint of a group
+    type.
+    """
     for name in bounded:
         lowest, highest = f"{prefix}min.{name}", f"{prefix}max.{name}"
         yield lowest, highest, True

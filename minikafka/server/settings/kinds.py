@@ -1,8 +1,8 @@
-"""The value types of Kafka's ConfigDef: from text to a value and back, as Java does it.
+"""The value types of Kafka's ConfigDef, which are parsed and formatted the same way as in Java.
 
-`parse` takes what stands in a file or travels in a request and raises `ValueError` with the reason;
-`text` gives the form that DescribeConfigs answers with (doubles and booleans as Java prints them).
-The numbers are the `config_type` of DescribeConfigs v3+ (KIP-569).
+`parse` converts a string from a file or a request, and raises ValueError with the reason if it is
+invalid. `text` formats a value for DescribeConfigs. Each type's number is its `config_type` in
+DescribeConfigs version 3 and later (KIP-569).
 """
 
 from collections.abc import Callable
@@ -10,7 +10,7 @@ from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
 
-#: what DescribeConfigs calls a list
+#: The `config_type` of a list in DescribeConfigs.
 LIST_TYPE: Final = 7
 
 INT_MIN, INT_MAX = -(2**31), 2**31 - 1
@@ -19,7 +19,9 @@ LONG_MIN, LONG_MAX = -(2**63), 2**63 - 1
 
 
 class Kind(Generic[T]):
-    """One value type: its name, its number in DescribeConfigs, and both directions of its text."""
+    """A value type, with its name, its number in DescribeConfigs, and its parse and format
+    functions.
+    """
 
     __slots__ = ("config_type", "name", "parse", "text")
 
@@ -36,7 +38,7 @@ class Kind(Generic[T]):
 
 
 def parse_boolean(text: str) -> bool:
-    """`true` or `false` in any case; nothing else means either."""
+    """Parse "true" or "false" in any letter case. Raises ValueError for any other text."""
     word = text.strip().lower()
     if word == "true":
         return True
@@ -50,7 +52,7 @@ def _integer_parser(type_name: str, lowest: int, highest: int) -> Callable[[str]
 
     def parse(text: str) -> int:
         word = text.strip()
-        # int() takes "1_000", which Java refuses; isdecimal() refuses it and every other ornament.
+        # int() accepts forms such as "1_000" that Java rejects, so check for plain digits first.
         digits = word[1:] if word[:1] in ("+", "-") else word
         if not (digits.isascii() and digits.isdecimal() and len(digits) <= 400):
             raise ValueError(reason)
@@ -63,7 +65,9 @@ def _integer_parser(type_name: str, lowest: int, highest: int) -> Callable[[str]
 
 
 def parse_double(text: str) -> float:
-    """Java's `Double.parseDouble`: `0.25f` is a number there, `nan` and `1_0` are none."""
+    """Parse a number like Java's `Double.parseDouble`, which accepts `0.25f` but not `nan` or
+    `1_0`.
+    """
     word = text.strip()
     if word.lstrip("+-") in ("NaN", "Infinity"):
         return float(word)
@@ -77,9 +81,9 @@ def parse_double(text: str) -> float:
 
 
 def double_text(value: float) -> str:
-    """A double as Java prints it: `0.5`, `1.0E-4`, `1.7976931348623157E308`, `NaN`.
+    """Format a float as Java does, for example `0.5`, `1.0E-4`, `1.7976931348623157E308` or `NaN`.
 
-    Plain notation is used from 10^-3 up to 10^7, else one digit, the point, the rest and `E`.
+    Values from 10^-3 up to 10^7 use plain notation, and all others use scientific notation.
     """
     if value != value:
         return "NaN"
@@ -89,7 +93,7 @@ def double_text(value: float) -> str:
         plain = repr(value)
         return plain if "e" not in plain else f"{value:.1f}"
     mantissa, _, exponent = f"{value!r}".partition("e")
-    if not exponent:  # repr switches to an exponent later than Java does
+    if not exponent:  # repr switches to scientific notation later than Java does.
         mantissa, exponent = _to_scientific(mantissa)
     if "." not in mantissa:
         mantissa += ".0"
@@ -107,13 +111,16 @@ def _to_scientific(plain: str) -> tuple[str, str]:
 
 
 def parse_list(text: str) -> tuple[str, ...]:
-    """Comma separated, blanks around the commas and repetitions dropped; "" is the empty list."""
+    """Split a comma-separated list, trim the elements and remove duplicates.
+
+    "" is the empty list.
+    """
     word = text.strip()
     return tuple(dict.fromkeys(part.strip() for part in word.split(","))) if word else ()
 
 
 def java_list(values: tuple[str, ...]) -> str:
-    """A list as Java prints it in error texts."""
+    """Format a list as Java prints it in error messages, for example `[a, b]`."""
     return "[" + ", ".join(values) + "]"
 
 
@@ -122,7 +129,9 @@ def _strip(text: str) -> str:
 
 
 def parse_class(text: str) -> str:
-    """A Java class that comes with Kafka; others are as absent as from Kafka's class path."""
+    """Accept the name of one of Kafka's own security classes. Raises ValueError for any other
+    class.
+    """
     name = text.strip()
     if not name.startswith("org.apache.kafka.common.security."):
         raise ValueError(f"Class {name} could not be found. Java classes cannot be loaded here")
@@ -143,5 +152,5 @@ LIST: Final = Kind[tuple[str, ...]]("list", 7, parse_list, ",".join)
 CLASS: Final = Kind[str]("class", 8, parse_class, str)
 PASSWORD: Final = Kind[str]("password", 9, _strip, str)
 
-#: config_type of a key that nobody declared
+#: The `config_type` of an unknown key.
 UNKNOWN_TYPE: Final = 0

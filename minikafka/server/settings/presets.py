@@ -1,11 +1,14 @@
-"""Other defaults for the easy ways to start: `--dev`, no file at all, and a local cluster."""
+"""Alternative defaults for `--dev`, for starting without a configuration file, and for local
+clusters.
+"""
 
 from typing import Final
 
-#: where a node without any configuration keeps its data
+#: The data directory of a node that is started without a configuration file.
 DATA_DIRECTORY: Final = "./data"
 
-#: `--dev`: one node on the loopback interface, internal topics as small as can be, no waiting
+#: The defaults of `--dev`: one node on the loopback interface, minimal internal topics, and short
+#: delays.
 DEV: Final = {
     "listeners": "PLAINTEXT://127.0.0.1:9092",
     "group.initial.rebalance.delay.ms": "0",
@@ -30,7 +33,7 @@ DEV: Final = {
     "share.coordinator.state.topic.min.isr": "1",
 }
 
-#: without a file there are no other brokers either: internal topics have one replica
+#: A node without a configuration file is the only broker, so its internal topics have one replica.
 ALONE: Final = {
     "offsets.topic.replication.factor": "1",
     "transaction.state.log.replication.factor": "1",
@@ -41,14 +44,18 @@ ALONE: Final = {
 
 
 def voter_count(brokers: int) -> int:
-    """How many nodes of a local cluster vote. Three tolerate the loss of one; two would tolerate
-    none, and fail more often than one.
+    """Return the number of controllers in a local cluster: three if there are enough nodes, or else
+    one.
+
+    Two voters would tolerate no failure, and would fail more often than one.
     """
     return 3 if brokers >= 3 else 1
 
 
 def replicated(brokers: int) -> dict[str, str]:
-    """For a local cluster: up to three replicas of everything, of which one may fail."""
+    """Return the replication settings of a local cluster: up to three replicas, of which one may
+    fail.
+    """
     replicas, in_sync = str(min(brokers, 3)), "2" if brokers >= 3 else "1"
     return {
         "default.replication.factor": replicas,

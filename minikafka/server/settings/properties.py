@@ -1,9 +1,9 @@
-"""Properties files: the grammar of java.util.Properties.
+"""Parses properties files with the grammar of java.util.Properties.
 
-Lines end with LF, CR or CRLF. A line whose first character is `#` or `!` is a comment. The key
-ends at the first unescaped `=`, `:` or blank; blanks around that separator belong to neither side,
-blanks at the end of a line belong to the value. A backslash at the end of a line joins it with the
-next one without that one's leading blanks; elsewhere it starts an escape.
+Lines end with LF, CR or CRLF. A line that starts with `#` or `!` is a comment. The key ends at the
+first unescaped `=`, `:` or whitespace. Whitespace around the separator is dropped, but trailing
+whitespace is part of the value. A backslash at the end of a line continues the line, without the
+next line's leading whitespace. Anywhere else, a backslash starts an escape sequence.
 """
 
 from collections.abc import Iterator
@@ -15,19 +15,20 @@ from minikafka.server.settings.text_file import TextFileError
 _BLANKS: Final = " \t\f"
 _SEPARATORS: Final = "=:"
 _ESCAPES: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
-#: what a text in another encoding than it was taken for is full of
+#: Control characters, which usually indicate that a file was decoded with the wrong encoding.
 _CONTROLS: Final = frozenset(map(chr, (*range(0x20), *range(0x7F, 0xA0)))) - set(_BLANKS)
 
 
 class PropertiesError(TextFileError):
-    """A text that is no properties file, or an override that is no `key=value`."""
+    """A properties file is malformed, or an override does not have the form `key=value`."""
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """The pairs of a properties file; of a key that occurs again the last value counts.
+    """Parse the text of a properties file into a dict. If a key is repeated, its last value is
+    used.
 
-    PropertiesError: a `\\u` that four hexadecimal digits do not follow, control characters, or a
-    known key with characters around it that no key has (quotes, braces, blanks of a web page).
+    Raises PropertiesError for an incomplete Unicode escape, for control characters, and for a known
+    key with stray characters such as quotes, braces or non-breaking spaces.
     """
     pairs = {}
     for line in _logical_lines(text):
@@ -53,7 +54,9 @@ def _require_bare(key: str) -> None:
 
 
 def _logical_lines(text: str) -> Iterator[str]:
-    """The lines without comments and empty ones, continued lines joined, escapes kept."""
+    """Yield the lines with continuations joined, skipping comments and blank lines. Escapes are
+    kept.
+    """
     joined = ""
     continuing = False
     for natural in text.replace("\r\n", "\n").replace("\r", "\n").split("\n"):
@@ -108,7 +111,7 @@ def _unescape(text: str) -> str:
                 position += 4
             else:
                 letters.append(_ESCAPES.get(letter, letter))
-    # Java's characters are UTF-16 units: two escapes may be one character here.
+    # Java strings are UTF-16, so two escapes can form a surrogate pair for one character.
     return "".join(letters).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 

@@ -1,8 +1,10 @@
-"""The configs of groups (resource type 32) and of client-metrics subscriptions (type 16).
+"""Declares and validates the configs of groups and of client metrics subscriptions (KIP-714).
 
-A group's keys have their defaults and limits among the broker's: `consumer.session.timeout.ms` is
-`group.consumer.session.timeout.ms` by default and must lie between `group.consumer.min.session.…`
-and `group.consumer.max.session.…` (KIP-848, KIP-932, KIP-1071). Subscriptions are KIP-714's.
+A group's configs take their defaults and limits from broker keys (KIP-848, KIP-932, KIP-1071). For
+example, `consumer.session.timeout.ms` defaults to `group.consumer.session.timeout.ms`, and must lie
+between `group.consumer.min.session.timeout.ms` and `group.consumer.max.session.timeout.ms`.
+
+In the protocol, groups are config resource type 32 and subscriptions are type 16.
 """
 
 import re
@@ -78,14 +80,16 @@ _DURATION: Final = re.compile(
 
 
 def offset_reset_reason(word: str) -> str | None:
-    """Why `word` is no place for a share group to begin, or None."""
+    """Return the reason why `word` is not a valid `share.auto.offset.reset`, or None if it is
+    valid.
+    """
     if word in ("earliest", "latest") or _DURATION.fullmatch(word):
         return None
     return "must be earliest, latest or by_duration:PnDTnHnMn.nS"
 
 
 def offset_reset_duration_ms(word: str) -> int:
-    """How far back `by_duration:…` reaches."""
+    """Return the duration of a valid `by_duration:…` value in milliseconds."""
     match = _DURATION.fullmatch(word)
     assert match is not None, "it was checked when it was set"
     units_ms = {1: 86_400_000, 3: 3_600_000, 4: 60_000, 5: 1000}
@@ -95,7 +99,11 @@ def offset_reset_duration_ms(word: str) -> int:
 
 @cache
 def group_settings() -> dict[str, Setting[Any]]:
-    """Key → declaration of a group's configs; `synonyms` names the broker key of the default."""
+    """Return the declarations of the group configs by key.
+
+    Each declaration's `synonyms` names the broker key that supplies the default, or the key itself
+    if there is none.
+    """
     declared = {made.key: made for made in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
     for key, made in declared.items():
@@ -106,13 +114,15 @@ def group_settings() -> dict[str, Setting[Any]]:
 
 @cache
 def client_metrics_settings() -> dict[str, Setting[Any]]:
-    """Key → declaration of a subscription's configs."""
+    """Return the declarations of the client metrics subscription configs by key."""
     return {made.key: made for made in read_table(_METRICS_TABLE)}
 
 
 @cache
 def limits(key: str) -> tuple[str | None, str | None]:
-    """The broker keys that bound a group's `key` from below and above, where there are any."""
+    """Return the broker keys that set the minimum and maximum of a group config. Either can be
+    None.
+    """
     kind, _, rest = key.partition(".")
     bounds = (f"group.{kind}.{which}.{rest.removeprefix('num.')}" for which in ("min", "max"))
     low, high = (bound if find_setting(bound) else None for bound in bounds)
@@ -120,7 +130,7 @@ def limits(key: str) -> tuple[str | None, str | None]:
 
 
 def group_value(key: str, overrides: Mapping[str, str], broker: BrokerSettings) -> Any:
-    """The value in effect of a group's `key`."""
+    """Return the effective value of a group config: the group's override, or else the default."""
     declared = group_settings()[key]
     if key in overrides:
         return declared.parse(overrides[key])
@@ -129,7 +139,9 @@ def group_value(key: str, overrides: Mapping[str, str], broker: BrokerSettings) 
 
 
 def validate_group_configs(configs: Mapping[str, str], broker: BrokerSettings) -> None:
-    """SettingError when a group may not have `configs` under this broker's limits."""
+    """Raise SettingError if a group's configs are unknown, invalid or outside the
+    broker's limits.
+    """
     for key in configs:
         if key not in group_settings():
             raise SettingError(
@@ -153,7 +165,7 @@ def _out_of_limits(key: str, value: str | None, allowed: str) -> SettingError:
 
 
 def validate_client_metrics_configs(configs: Mapping[str, str]) -> None:
-    """SettingError when a subscription may not have `configs`."""
+    """Raise SettingError if the configs of a client metrics subscription are unknown or invalid."""
     for key, text in configs.items():
         declared = client_metrics_settings().get(key)
         if declared is None:

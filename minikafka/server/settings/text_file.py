@@ -1,13 +1,14 @@
-"""Text files that people have written: their bytes as text, whatever editor or shell saved them.
+"""Detects the encoding of a text file and decodes it, whichever editor or shell saved the file.
 
-A byte-order mark tells the encoding and is no part of the text. Without one, NULs between the
-letters of the beginning tell UTF-16 and UTF-32 (`>` of Windows PowerShell, "Unicode" of Notepad).
-Everything else is UTF-8, or else Latin-1, which is what Java takes every properties file for.
+A byte order mark determines the encoding and is removed. Without one, NUL bytes among the first
+characters indicate UTF-16 or UTF-32, as written by `>` in Windows PowerShell or by Notepad's
+"Unicode" option. Any other file is decoded as UTF-8. If that fails, it is decoded as Latin-1, which
+Java uses for all properties files.
 """
 
 from typing import Final
 
-#: longest first: the mark of UTF-32 begins with that of UTF-16
+#: The longest marks come first, because the UTF-32 mark starts with the UTF-16 mark.
 _MARKS: Final = (
     (b"\xff\xfe\x00\x00", "utf-32-le"),
     (b"\x00\x00\xfe\xff", "utf-32-be"),
@@ -15,7 +16,7 @@ _MARKS: Final = (
     (b"\xff\xfe", "utf-16-le"),
     (b"\xfe\xff", "utf-16-be"),
 )
-#: which of the first four bytes are NUL where a text begins with two ASCII letters
+#: Maps the pattern of NULs in the first four bytes to an encoding, for text that starts with ASCII.
 _NULS: Final[dict[tuple[bool, ...], str]] = {
     (False, True, True, True): "utf-32-le",
     (True, True, True, False): "utf-32-be",
@@ -25,11 +26,13 @@ _NULS: Final[dict[tuple[bool, ...], str]] = {
 
 
 class TextFileError(ValueError):
-    """Bytes that are no text."""
+    """The content of a file cannot be decoded as text."""
 
 
 def decode_text(content: bytes) -> str:
-    """The text of a file, without a byte-order mark. TextFileError when it is none."""
+    """Decode a file's content and remove its byte order mark. Raises TextFileError if it is not
+    text.
+    """
     mark, encoding = next(
         (found for found in _MARKS if content.startswith(found[0])), (b"", _without_mark(content))
     )
@@ -45,7 +48,7 @@ def decode_text(content: bytes) -> str:
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
         raise TextFileError(f"is no text, line {line} holds a NUL: save it as UTF-8")
-    # Editors of DOS end a text with Ctrl-Z.
+    # DOS editors end a file with Ctrl-Z.
     return text.removesuffix("\x1a")
 
 

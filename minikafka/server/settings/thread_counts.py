@@ -1,7 +1,7 @@
-"""Counts of threads change by steps: a running broker halves or doubles them at most.
+"""Limits each dynamic change of a thread count to halving or doubling it, as Kafka does.
 
-Kafka resizes its pools no faster. Here one event loop stands for all of them, but who scripts such
-a change meets the same refusals.
+minikafka uses one event loop instead of thread pools, but scripts that change these settings should
+get the same errors as from Kafka.
 """
 
 from typing import TYPE_CHECKING
@@ -26,7 +26,9 @@ _COUNTS = (
 
 
 def require_steps(before: "BrokerSettings", after: "BrokerSettings") -> None:
-    """SettingRequestError when a count is less than half or more than double what it was."""
+    """Raise SettingRequestError if a thread count is less than half or more than double its old
+    value.
+    """
     for key in _COUNTS:
         old, new = before.value(key), after.value(key)
         if new < old // 2:

@@ -1,4 +1,4 @@
-"""`TopicSettings`: what a topic's configs come to, over the broker's defaults."""
+"""Resolves and validates a topic's settings, using the broker's settings as defaults."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -9,14 +9,15 @@ from minikafka.server.settings.keys.topic import POLICIES, TopicKeys
 
 _NOTHING: Final[Mapping[str, str]] = {}
 
-#: the largest batch of records that a leader of the metadata quorum writes
+#: The size of the largest record batch that the leader of the metadata quorum writes.
 METADATA_BATCH_BYTES: Final = 8 * 1024 * 1024
 
 
 class TopicSettings(TopicKeys):
-    """The settings of one topic: one typed attribute per key, dots as underscores.
+    """The effective settings of one topic. Each key is an attribute, with underscores in place of
+    dots.
 
-    Assigned whole to a running log when configs change; never changed in place.
+    Instances are never modified. When a config changes, the log receives a new instance.
     """
 
     @classmethod
@@ -27,10 +28,12 @@ class TopicSettings(TopicKeys):
         broker_dynamic: Mapping[str, str] = _NOTHING,
         cluster_dynamic: Mapping[str, str] = _NOTHING,
     ) -> "TopicSettings":
-        """The values in effect: the topic's own, else the broker's, best source first.
+        """Compute a topic's effective settings.
 
-        The dynamic maps hold broker keys (KIP-226). SettingError: a value that its key does not
-        take, which only unvalidated overrides can have.
+        The order of precedence is the topic's overrides, the per-broker dynamic configs, the
+        cluster-wide dynamic configs (KIP-226), and the broker's static settings. Raises
+        SettingError for an invalid value, which can happen only if the overrides were not
+        validated.
         """
         held: dict[str, Any] = {}
         for key, declared in cls.declarations.items():
@@ -46,16 +49,18 @@ class TopicSettings(TopicKeys):
 
     @classmethod
     def for_metadata_log(cls, broker: BrokerSettings) -> "TopicSettings":
-        """The settings of `__cluster_metadata-0`: nothing expires, segments by `metadata.log.*`.
+        """Return the settings of the metadata log, `__cluster_metadata-0`.
 
-        What holds for topics by default (`log.preallocate`) is none of its business.
+        Time-based retention is disabled, and the segment limits come from `metadata.log.*`. The
+        broker's defaults for topics, such as `log.preallocate`, do not apply.
         """
         held = {declared.attribute: declared.default for declared in cls.declarations.values()}
         held |= {
             "segment_bytes": broker.metadata_log_segment_bytes,
             "segment_ms": broker.metadata_log_segment_ms,
             "retention_ms": -1,
-            "file_delete_delay_ms": 0,  # Its readers take copies, not regions of its files.
+            # Readers of this log copy its data and hold no file regions.
+            "file_delete_delay_ms": 0,
             "max_message_bytes": METADATA_BATCH_BYTES,
         }
         settings = cls()
@@ -85,9 +90,11 @@ def _server_default(
 def validate_topic_configs(
     configs: Mapping[str, str | None], broker: BrokerSettings | None = None
 ) -> None:
-    """SettingError when a topic may not have `configs`; `broker` gives the defaults beside them.
+    """Raise SettingError if a topic's configs are invalid. `broker` supplies the defaults of other
+    keys.
 
-    The order is Kafka's: null values, unknown names, each value, then values against each other.
+    The checks run in Kafka's order: null values, unknown keys, individual values, and then
+    combinations.
     """
     missing = [key for key, value in configs.items() if value is None]
     if missing:

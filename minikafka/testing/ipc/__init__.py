@@ -1,1 +1,1 @@
-"""What the test process and the nodes agree on: their channel, values and shared files."""
+"""Communication between the test process and the nodes: the control channel and shared files."""

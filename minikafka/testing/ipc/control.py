@@ -1,7 +1,7 @@
-"""The control channel between a test and its processes: msgpack over a Unix socket pair.
+"""The control channel between a test and its child processes: msgpack over a Unix socket pair.
 
-A call is `(number, command, arguments)` and its reply `(number, error kind or None, value)`.
-Sequences arrive as tuples, which may be keys of maps.
+A call is `(number, command, arguments)`, and its reply is `(number, error kind or None, value)`.
+Sequences are decoded as tuples, so they can be used as dict keys.
 """
 
 from __future__ import annotations
@@ -22,23 +22,27 @@ _ERRORS: Final = {kind.__name__: kind for kind in (ClusterError, NotReadyError, 
 
 
 def pack(value: object) -> bytes:
-    """Encode one message."""
+    """Encode a value as one msgpack message."""
     packed: bytes = msgpack.packb(value)
     return packed
 
 
 def new_unpacker() -> Any:
-    """A decoder that is fed bytes and iterates over the complete messages."""
+    """Create a streaming decoder.
+
+    Feed it bytes, and iterate over it to get the complete messages.
+    """
     return msgpack.Unpacker(
         use_list=False, strict_map_key=False, read_size=READ_BYTES, max_buffer_size=0
     )
 
 
 class ControlChannel:
-    """The calling end. It blocks, and has one call in flight at a time.
+    """The caller's end of a control channel. Calls block, and only one is in flight at a time.
 
-    It waits in `poll`, not in the socket's calls. blockbuster forbids those in an event loop, and
-    under gevent they would let another greenlet in, which a lock made before the patch admits.
+    The channel waits in `poll` instead of in blocking socket calls. blockbuster forbids those calls
+    inside an event loop. Under gevent they would switch to another greenlet, which a lock that was
+    created before monkey-patching would not keep out.
     """
 
     def __init__(self, sock: socket.socket) -> None:
@@ -48,7 +52,7 @@ class ControlChannel:
         self._number = 0
 
     def send(self, command: str, *arguments: object, descriptors: Sequence[int] = ()) -> None:
-        """Begin a call, and pass file descriptors with it. Raises OSError."""
+        """Send a call, optionally with file descriptors. Raises OSError if sending fails."""
         self._number += 1
         data = pack((self._number, command, arguments))
         while data:
@@ -60,11 +64,15 @@ class ControlChannel:
             data = data[sent:]
 
     def receive(self) -> Any:
-        """The result of the last call. Raises its error, or OSError if the process is gone."""
+        """Wait for the reply to the last call and return its result, or raise the error in the
+        reply.
+
+        Raises OSError if the other process has exited or does not reply in time.
+        """
         while True:
             for number, kind, value in self._unpacker:
                 if number != self._number:
-                    continue  # of a call that was interrupted, by Ctrl-C or a test's timeout
+                    continue  # This replies to a call that Ctrl-C or a test timeout interrupted.
                 if kind is not None:
                     raise _ERRORS[kind](value)
                 return value
@@ -75,7 +83,7 @@ class ControlChannel:
             self._unpacker.feed(data)
 
     def close(self) -> None:
-        """Close this end; the process at the other one exits."""
+        """Close the channel, which makes the process at the other end exit."""
         self._socket.close()
 
     def _wait_for(self, event: int) -> None:

@@ -1,6 +1,6 @@
-"""What all processes of a cluster write to: the event log, and counters.
+"""Files that all processes of a test cluster write to: the event log and the counters.
 
-Both rely on appends being atomic, so they need no lock, and outlive a node that is killed.
+Both rely on atomic appends, so they need no lock and stay intact when a node is killed.
 """
 
 from __future__ import annotations
@@ -19,10 +19,14 @@ _SHOWN_MAX: Final = 200
 
 
 class Event(NamedTuple):
-    """Something that happened in the cluster, `time_s` seconds after the last reset.
+    """An entry in a cluster's event log.
 
-    `node` is None for what the test did. `kind` is one of fault, time, state, election, broker,
-    topic, group, queue, error, connection and log.
+    Attributes:
+        time_s: The time of the event in seconds since the start or the last reset.
+        node: The id of the node that reported the event, or None for an action of the test.
+        kind: The category: "fault", "time", "state", "election", "broker", "topic", "group",
+            "queue", "error", "connection" or "log".
+        text: A description of what happened.
     """
 
     time_s: float
@@ -36,9 +40,10 @@ class Event(NamedTuple):
 
 
 class EventLog:
-    """The events of the cluster in `directory`, as one of its processes sees them.
+    """One process's handle on the event log of the cluster in `directory`.
 
-    `start_log` has what the brokers have logged while they started, also after `clear`.
+    `start_log` holds the lines that the brokers logged during startup. `clear` does not remove them
+    from that list.
     """
 
     def __init__(self, directory: str, node: int | None = None) -> None:
@@ -50,7 +55,10 @@ class EventLog:
         self.start_log: list[Event] = []
 
     def add(self, kind: str, text: str) -> None:
-        """Append an event. A full log takes only those of the test. Raises ClusterError."""
+        """Append an event. Once the log is full, only the test process can add events.
+
+        Raises ClusterError if the cluster is closed.
+        """
         was_full, self._is_full = self._is_full, self._size() >= _LOG_MAX_BYTES
         if self._node is None or not self._is_full:
             self._append(kind, text)
@@ -58,7 +66,10 @@ class EventLog:
             self._append("log", "there are too many events: no more until a reset")
 
     def read(self, since_s: float = 0.0) -> list[Event]:
-        """The events since `clear`, and since this `monotonic_s`, oldest first."""
+        """Return the events since the last `clear`, oldest first.
+
+        Events from before `since_s`, which is a value of `monotonic_s`, are left out.
+        """
         unpacker = new_unpacker()
         unpacker.feed(real_os.pread(self._descriptor, self._size(), 0))
         events = [
@@ -69,19 +80,18 @@ class EventLog:
         return sorted(events, key=lambda event: event.time_s)
 
     def begin(self) -> None:
-        """The cluster has started: as `clear`, but what the brokers have logged stays."""
+        """Clear the log after the cluster has started, but keep the brokers' log lines."""
         self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
         self.clear()
         for each in self.start_log:
             real_os.write(self._descriptor, pack((0.0, *each[1:])))
 
     def clear(self) -> None:
-        """Forget all events, and count time from now."""
+        """Remove all events and measure the time of later events from now."""
         real_os.ftruncate(self._descriptor, 0)
         self._began_s = monotonic_s()
 
     def close(self) -> None:
-        """Close the file."""
         descriptor, self._descriptor = self._descriptor, -1
         real_os.close(descriptor)
 
@@ -95,8 +105,10 @@ class EventLog:
 
 
 def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
-    """One line per event; repetitions are counted, and the middle of a long list is left out
-    unless it is wanted `whole`."""
+    """Format the events one per line, and collapse consecutive duplicates into a count.
+
+    The middle of a long list is omitted unless `whole` is true.
+    """
     lines = []
     for _, same in groupby(events, key=lambda event: event[1:]):
         first, *others = same
@@ -108,14 +120,16 @@ def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
 
 
 def increment(counter: str) -> int:
-    """Add one to the counter at this path, and return its new value."""
+    """Add one to the counter file at the path `counter`, and return the new value."""
     with open(counter, "ab", buffering=0) as file:
         file.write(b".")
         return file.tell()
 
 
 def count_of(counter: str) -> int:
-    """The value of the counter at this path."""
+    """Return the value of the counter file at the path `counter`, or 0 if the file
+    does not exist.
+    """
     try:
         return real_os.stat(counter).st_size
     except FileNotFoundError:

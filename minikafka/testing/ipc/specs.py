@@ -1,4 +1,4 @@
-"""The values that a test and its nodes exchange. They travel as plain tuples."""
+"""The values that the test process and its nodes exchange. They are transmitted as plain tuples."""
 
 from __future__ import annotations
 
@@ -8,18 +8,22 @@ from typing import Final, NamedTuple
 from minikafka.protocol.types import TopicPartition
 
 CLIENT_LISTENERS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-"""The clients' listener is named after its security protocol."""
+"""The possible names of the client listener, which is named after its security protocol."""
 CLIENTS: Final = "clients"
-"""Stands for all clients where a fault names the peers of a node."""
+"""The value that represents all clients in a fault's list of peers."""
 
 QueuePartition = tuple[str, str, int]
-"""(share group, topic, partition)"""
+"""A tuple of share group id, topic name and partition index."""
 Peer = int | str
-"""A node's id, or `CLIENTS`."""
+"""The other end of a connection: a node id, or `CLIENTS`."""
 
 
 class NodeSpec(NamedTuple):
-    """How a node starts. `directory` is the cluster's, `node_by_port` has all internal ports."""
+    """The parameters for starting one node.
+
+    `directory` is the cluster's directory. `node_by_port` maps every port of the cluster to its
+    node id.
+    """
 
     node_id: int
     cluster_id: str
@@ -32,8 +36,9 @@ class NodeSpec(NamedTuple):
 
 
 class LinkFault(NamedTuple):
-    """Affects what travels from any of `sources` to any of `targets`; of the clients' traffic only
-    that of `client`, if one is named.
+    """A network fault that affects traffic from any of `sources` to any of `targets`.
+
+    If `client` is set, the traffic of other clients is not affected.
     """
 
     sources: Sequence[Peer]
@@ -45,7 +50,10 @@ class LinkFault(NamedTuple):
 
 
 class DiskFault(NamedTuple):
-    """The log directories of `nodes` fail with `errno`, unless that is 0, or are slow."""
+    """A fault that makes the log directories of `nodes` fail with `errno`, or slows them down.
+
+    An `errno` of 0 means that no operation fails.
+    """
 
     nodes: Sequence[int]
     errno: int = 0
@@ -53,10 +61,11 @@ class DiskFault(NamedTuple):
 
 
 class RequestFault(NamedTuple):
-    """Affects the requests that match; None matches all.
+    """A fault that affects matching client requests. A selector that is None matches every request.
 
-    `action` is error, delay, drop, disconnect or observe. Matches are counted in the file
-    `counter`: the first `skip` are spared, the next `limit` are hit.
+    `action` is "error", "delay", "drop", "disconnect" or "observe". The nodes count matches in the
+    file `counter`. They let the first `skip` matches through and apply the action to the next
+    `limit`.
     """
 
     counter: str
@@ -73,8 +82,10 @@ class RequestFault(NamedTuple):
 
 
 class Rewind(NamedTuple):
-    """A consumer that was between `lowest` and `highest` in a log that a reset has replaced, and
-    is to go on at `offset`. The file `counter` says whether it has come back.
+    """An instruction to move a consumer back to `offset` after a reset has replaced its log.
+
+    The consumer's position in the old log was between `lowest` and `highest`. The counter file
+    `counter` records whether the consumer has fetched again since the reset.
     """
 
     counter: str
@@ -86,7 +97,9 @@ class Rewind(NamedTuple):
 
 
 class LogState(NamedTuple):
-    """Identifies the content of a log, since leader epochs are never used twice."""
+    """A fingerprint of a log. Equal fingerprints mean equal content, because leader epochs are
+    never reused.
+    """
 
     start_offset: int
     end_offset: int
@@ -95,9 +108,10 @@ class LogState(NamedTuple):
 
 
 class QueueProgress(NamedTuple):
-    """What is stored of a share partition; `start_offset` is -1 before its first fetch.
+    """The stored state of a share partition. `start_offset` is -1 until the first fetch.
 
-    `batches` are (first offset, last offset, state, delivery count); state 0 is not finished.
+    Each batch is (first offset, last offset, state, delivery count). State 0 means that the records
+    can still be delivered.
     """
 
     start_offset: int
@@ -106,7 +120,14 @@ class QueueProgress(NamedTuple):
 
 
 class PartitionInfo(NamedTuple):
-    """A partition in the cluster's metadata; `leader` is -1 while it has none."""
+    """The state of a partition in the cluster metadata.
+
+    Attributes:
+        leader: The node id of the leader, or -1 if the partition has none.
+        leader_epoch: The current leader epoch.
+        replicas: The node ids of all replicas.
+        isr: The node ids of the in-sync replicas.
+    """
 
     leader: int
     leader_epoch: int
@@ -115,7 +136,14 @@ class PartitionInfo(NamedTuple):
 
 
 class Member(NamedTuple):
-    """A member of a group, with the partitions that are assigned to it."""
+    """A member of a group.
+
+    Attributes:
+        member_id: The id that identifies the member within its group.
+        client_id: The `client.id` of the member's client.
+        instance_id: The `group.instance.id` of a static member, or None.
+        partitions: The assigned partitions as (topic, partition) pairs.
+    """
 
     member_id: str
     client_id: str
@@ -124,5 +152,7 @@ class Member(NamedTuple):
 
     @property
     def names(self) -> list[str]:
-        """The ids by which a test may name it."""
+        """The ids that identify this member in `faults.expel` and `advance`: member, client and
+        instance id.
+        """
         return [name for name in (self.member_id, self.client_id, self.instance_id) if name]

@@ -1,4 +1,4 @@
-"""Where the requests and responses of an API list their topics and partitions."""
+"""The fields in which each API's requests and responses list topics and partitions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from minikafka.protocol.apis import ApiKey
 
 
 class TopicFields(NamedTuple):
-    """Names of fields; `partitions` is empty for an API that names only topics."""
+    """The field names for one API. `partitions` is empty if the API lists only topics."""
 
     topics: str = "topics"
     name: str = "name"
@@ -35,12 +35,14 @@ TOPIC_FIELDS: Final[dict[int, TopicFields]] = {
 
 
 def api_title(key: int) -> str:
-    """The name of an API as Kafka's documentation writes it."""
+    """Return the name of an API as Kafka's documentation spells it, such as "OffsetCommit"."""
     return ApiKey(key).name.title().replace("_", "")
 
 
 def require_selectable(key: ApiKey, topic: str | None, partition: int | None) -> None:
-    """Raise ValueError if requests of this API cannot be selected in this way."""
+    """Raise ValueError if a fault cannot select this API's requests by the given topic or
+    partition.
+    """
     able = [each for each, fields in TOPIC_FIELDS.items() if fields.partitions or partition is None]
     if (topic is not None or partition is not None) and key not in able:
         what, others = (

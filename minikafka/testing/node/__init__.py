@@ -1,5 +1,6 @@
-"""What runs beside the broker in each node of a test cluster.
+"""The test kit's code that runs next to the broker in each node process.
 
-`main` gives an ordinary `Broker` an event loop (`network`), a disk, a clock and an `interceptor`
-that can misbehave. `agent` has the commands that the test process calls.
+A node is an ordinary `Broker` whose event loop (`network`), `disk`, `clock` and request
+`interceptor` can inject faults. `main` is the entry point, and `agent` implements the commands that
+the test process sends.
 """

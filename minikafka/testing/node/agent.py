@@ -1,4 +1,4 @@
-"""Assembles a node, and finds the method behind each command of the test process."""
+"""Assembles a test node and dispatches the commands of the test process to its components."""
 
 from __future__ import annotations
 
@@ -31,11 +31,15 @@ from minikafka.testing.node.request_faults import RequestFaults
 from minikafka.testing.node.security import ClientListener, SecurityMetadata
 
 _WAIT_S: Final = 0.25
-"""Commands are served one at a time, so none waits longer for others: the caller asks again."""
+"""The longest time that a command waits. Commands run one at a time, so the caller retries instead.
+"""
 
 
 class Agent:
-    """Owns the broker and the parts around it. Its public methods, and theirs, are commands."""
+    """Owns the broker of a test node and the test kit's components around it.
+
+    The test process can call the public methods of the agent and of its components as commands.
+    """
 
     def __init__(self, spec: NodeSpec, network: Network, events: EventLog) -> None:
         self._spec = spec
@@ -62,7 +66,11 @@ class Agent:
         self._start_error: Exception | None = None
 
     def command(self, name: str) -> Callable[..., Any]:
-        """The method for `part.method`. Raises NotReadyError for a part that needs the broker."""
+        """Return the method for a command name of the form `part.method`.
+
+        Raises NotReadyError if the component does not exist yet because the broker is still
+        starting.
+        """
         part, method = name.split(".")
         if part not in self._parts:
             raise NotReadyError(f"node {self._spec.node_id} is starting")
@@ -70,7 +78,7 @@ class Agent:
         return found
 
     async def run(self) -> None:
-        """Start the broker, and raise what it later fails with."""
+        """Start the broker and run until it fails, then raise its error."""
         try:
             await self._start()
         except ValueError as error:
@@ -86,7 +94,8 @@ class Agent:
         settings = check_spec(spec)
         self._log.configure(settings)
         self._clock.spares_backdated = "log.retention.check.interval.ms" not in spec.config
-        metadata_disk = FaultyDisk(spec.node_id, fsync=spec.fsync)  # never given a fault
+        # Disk faults never apply to the metadata log.
+        metadata_disk = FaultyDisk(spec.node_id, fsync=spec.fsync)
         format_node(spec, settings, metadata_disk, random, self._clock.wall.now_ms())
         self._broker = Broker(
             settings,
@@ -136,7 +145,10 @@ class Agent:
     # -- commands that work at any time -----------------------------------------------------------
 
     async def wait_until_serving(self) -> None:
-        """Raises why the start has failed, or NotReadyError while it goes on."""
+        """Wait briefly for the broker to start.
+
+        Raises the startup error if startup failed, or NotReadyError if it is still in progress.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_S):
                 await self._start_ended.wait()
@@ -144,26 +156,28 @@ class Agent:
             raise self._start_error or NotReadyError(f"node {self._spec.node_id} is starting")
 
     def has_failed(self) -> bool:
-        """Whether only a new process can serve."""
+        """Return whether the broker has failed, so that its process must be restarted."""
         return self._broker.failed.done() if self._is_serving else self._start_error is not None
 
     async def stop(self) -> None:
-        """Shut the broker down cleanly."""
+        """Shut the broker down gracefully."""
         if self._is_serving:
             self._is_serving = False
             await self._broker.stop()
 
     def view(self) -> object:
-        """The fields of a `ClusterView`; None unless the broker serves."""
+        """Return the fields of a `ClusterView`, or None if the broker is not serving."""
         return self._metadata.view() if self._is_serving else None
 
     def controller_epoch(self) -> int:
-        """The epoch in which this node is the active controller, or -1."""
+        """Return the current epoch if this node is the active controller, or else -1."""
         quorum = self._broker.quorum if self._is_serving else None
         return quorum.leader_epoch if quorum is not None and quorum.is_leader else -1
 
     async def apply(self, offset: int) -> bool:
-        """Wait a moment for the metadata up to `offset`; returns whether it is in effect."""
+        """Wait briefly for the node to apply the metadata up to `offset`, and return whether it
+        has.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_S):
                 await self._start_ended.wait()
@@ -172,25 +186,31 @@ class Agent:
         return False
 
     def set_first_leader_epoch(self, epoch: int) -> None:
-        """New partitions begin with this epoch: clients ignore metadata with an older one."""
+        """Set the initial leader epoch of new partitions.
+
+        Clients ignore metadata with an older epoch than they have seen, so a recreated topic must
+        not start at 0.
+        """
         self._first_leader_epoch = epoch
         if self._is_serving and self._broker.controller is not None:
             self._broker.controller.state.first_leader_epoch = epoch
 
     def has_written(self, topic: str) -> bool:
-        """Whether a replica of the topic on this node has ever had a record."""
+        """Return whether a replica of the topic on this node has ever contained a record."""
         return self._is_serving and self._logs.has_written(topic)
 
     def partition_for(self, key: str, count: int) -> int:
-        """The partition of a coordinator's topic that holds `key`."""
+        """Return the partition of a coordinator's internal topic that stores `key`."""
         return partition_for(key, count)
 
     def participants(self) -> list[str]:
-        """All names by which `step` knows members and transactions."""
+        """Return all ids of group members and transactional producers that `step` accepts in
+        `silent`.
+        """
         return [*self._groups.names(), *self._transactions.names()] if self._is_serving else []
 
     def forget_quota_usage(self) -> None:
-        """Every client and address begins with its whole quotas."""
+        """Reset the recorded quota usage of all clients and IP addresses."""
         if self._is_serving:
             assert self._throttler is not None, "a broker has one"
             self._throttler.forget_usage()
@@ -199,8 +219,11 @@ class Agent:
     async def step(
         self, offset_ms: int, by_ms: int, locks_by_ms: int, silent: Collection[str]
     ) -> None:
-        """Move the clock by `by_ms` to `offset_ms`, and do all that is due by then. The locks of
-        queues grow older by `locks_by_ms` instead."""
+        """Move the clock forward by `by_ms`, to `offset_ms`, and run everything that has become
+        due.
+
+        The record locks of share groups age by `locks_by_ms` instead of `by_ms`.
+        """
         if self._is_serving and offset_ms != self._clock.wall.offset_ms:
             self._groups.require_loaded()
             self._transactions.pass_time(by_ms, silent)

@@ -1,4 +1,6 @@
-"""The broker's log as events: its warnings, why it closes connections, or all of it."""
+"""Copies the broker's log to the event log: warnings and closed connections, or optionally every
+line.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +17,16 @@ _LOG: Final = logging.getLogger("minikafka.broker")
 _OF_CONNECTIONS: Final = ("minikafka.network", "minikafka.security")
 _OF_QUEUES: Final = "minikafka.share"
 _ABOUT_A_PEER: Final = "%s:%d "
-"""How the lines of those packages begin when their first arguments are a peer's host and port."""
+"""The prefix of the network and security log formats whose first arguments are a peer's host and
+port.
+"""
 
 
 class BrokerLog(logging.Handler):
-    """The handler of this process. Its level is WARN unless `minikafka.log.level` is given."""
+    """The logging handler of a node process.
+
+    The level is WARN unless `minikafka.log.level` is set.
+    """
 
     def __init__(self, events: EventLog, network: Network) -> None:
         super().__init__()
@@ -34,26 +41,32 @@ class BrokerLog(logging.Handler):
         logging.captureWarnings(True)
 
     def show_all(self) -> None:
-        """Every line is an event, whatever the setting."""
+        """Record every log line as an event, regardless of `minikafka.log.level`."""
         self._is_whole = True
         for name in (None, _OF_QUEUES):
             logging.getLogger(name).setLevel(logging.DEBUG)
 
     def configure(self, settings: BrokerSettings) -> None:
-        """Take the level, and warn of settings as a broker's command does."""
+        """Apply the configured log level, and warn about ineffective settings as `minikafka-broker`
+        does.
+        """
         if "minikafka.log.level" in settings.originals and not self._is_whole:
             logging.getLogger().setLevel(settings.minikafka_log_level)
         if keys := settings.without_effect():
             _LOG.warning("without effect in this version: %s", ", ".join(keys))
 
     def format(self, record: logging.LogRecord) -> str:
-        """Names that clients have chosen stay text in a test's report."""
+        """Format a log record and escape unprintable characters, which clients can
+        put into names.
+        """
         shown = copy(record)
         shown.msg, shown.args = printable(record.getMessage()), None
         return super().format(shown)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """An event for a line about a client's connection or a queue, or of the level."""
+        """Add an event if the record concerns a client connection or a share group, or meets the
+        log level.
+        """
         relay = None
         if record.name.startswith(_OF_CONNECTIONS) and str(record.msg).startswith(_ABOUT_A_PEER):
             relay = self._network.relay_at(tuple(record.args or ())[:2])

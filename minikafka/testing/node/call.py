@@ -1,4 +1,6 @@
-"""A client's request on its way through the interceptor, and what is to happen to its response."""
+"""A client request as it passes through the interceptor, with the changes to make to
+its response.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ from minikafka.server.dispatch.handlers import Api
 from minikafka.testing.ipc.topic_fields import TOPIC_FIELDS
 
 Place = tuple[str, int | None]
-"""A topic, and a partition unless the API names none."""
+"""A topic name and a partition index. The index is None for an API that lists only topics."""
 
 _NO_FETCH_SESSION: Final = -1
 _SESSION_ERRORS: Final = (
@@ -26,10 +28,14 @@ _SESSION_ERRORS: Final = (
 
 
 class Call:
-    """Filters read `request`, which is what is left for the broker to serve, and set the rest.
+    """One client request that the interceptor's filters can inspect and modify.
 
-    A call that `is_refused` is answered with `refusal` and not served. `edits` change the decoded
-    response, `observers` are called when there is one, and `send` hands its bytes to the client.
+    Attributes:
+        request: The part of the request that the broker still has to process.
+        is_refused: Whether to answer with `refusal` instead of processing the request.
+        edits: Functions that modify the decoded response.
+        observers: Functions to call when the response is ready.
+        send: The function that sends the encoded response to the client.
     """
 
     def __init__(self, api: Api, context: RequestContext, request: Any) -> None:
@@ -48,16 +54,18 @@ class Call:
         self.send: Callable[[bytes], None] = lambda data: exchange.answer((data,))
 
     def decode_response(self, data: bytes) -> Any:
-        """The message in a response frame."""
+        """Decode the body of a response frame, skipping its header."""
         position = 5 if self._context.response_header_version else 4
         return decode(response_class(self.key), self.version, data, position)[0]
 
     def encode_response(self, response: Any) -> bytes:
-        """The frame of a response, without its size."""
+        """Encode a response with its header, but without the size prefix."""
         return b"".join(self._context.encode_response(response))
 
     def topic_name(self, topic: Any) -> str:
-        """The name of a topic in a request or response, which may give its id only."""
+        """Return the name of a topic entry in a request or response, resolving a topic id if
+        necessary.
+        """
         name = getattr(topic, "name", None) or getattr(topic, "topic", None)
         if name or not hasattr(topic, "topic_id"):
             return name or ""
@@ -65,7 +73,9 @@ class Call:
         return "" if known is None else known.name
 
     def places(self) -> Iterator[tuple[Place, Any]]:
-        """Each partition or topic of a request in `TOPIC_FIELDS`, with its entry."""
+        """Yield each (topic, partition) of the request with its entry. The API must be in
+        `TOPIC_FIELDS`.
+        """
         fields = TOPIC_FIELDS[self.key]
         for topic in getattr(self.request, fields.topics) or ():
             name = self.topic_name(topic)
@@ -76,13 +86,18 @@ class Call:
                 yield (name, getattr(partition, fields.partition)), partition
 
     def copy_records(self) -> None:
-        """Before the request is put off: those of a Produce are views of a shared buffer."""
+        """Copy the records of a Produce request, so that the request can be processed later.
+
+        The decoded records are views of a shared buffer that will be reused.
+        """
         if self.key == ApiKey.PRODUCE:
             for _, entry in self.places():
                 entry.records = entry.records and memoryview(bytearray(entry.records))
 
     def leave_fetch_session(self) -> None:
-        """Make the client name all partitions in each Fetch, as after an eviction (KIP-227)."""
+        """End the client's fetch session (KIP-227), so that each Fetch lists all of
+        its partitions.
+        """
         if self.request.session_epoch > 0:
             self.refuse(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
         elif self.request.session_epoch == 0:
@@ -93,7 +108,9 @@ class Call:
         self.is_refused, self.refusal = True, self._refusal(self.request, code)
 
     def refuse_places(self, places: Mapping[Place, Any], code: ErrorCode) -> None:
-        """Answer some of `places()` with an error, and leave the others to be served."""
+        """Answer the given partitions with an error, and leave the others for the broker to
+        process.
+        """
         entries = {id(entry) for entry in places.values()}
         rest = self._part(lambda entry: id(entry) not in entries)
         if not getattr(rest, TOPIC_FIELDS[self.key].topics):
@@ -102,11 +119,13 @@ class Call:
         refusal = self._refusal(self._part(lambda entry: id(entry) in entries), code)
         self.request = rest
         if self.key == ApiKey.FETCH:
-            rest.max_wait_ms = 0  # as in Kafka, an error is not kept waiting
+            rest.max_wait_ms = 0  # As in Kafka, a response with an error is sent without waiting.
         self.edits.append(lambda response: self._merge(response, refusal))
 
     def _part(self, is_wanted: Callable[[Any], bool]) -> Any:
-        """A copy of the request with only some of its entries."""
+        """Return a copy of the request that contains only the entries for which `is_wanted` is
+        true.
+        """
         fields = TOPIC_FIELDS[self.key]
         topics: list[Any] = []
         for topic in getattr(self.request, fields.topics):
@@ -131,7 +150,7 @@ class Call:
     def _refusal(self, request: Any, code: ErrorCode) -> Any:
         if self.key != ApiKey.FETCH or code in _SESSION_ERRORS:
             return self._api.refusal(self._context, request, KafkaError(code))
-        # Clients take an error at the top of a Fetch response for one of the session.
+        # Clients treat a top-level error in a Fetch response as a fetch session error.
         return FetchResponse(responses=[_refused_fetch(topic, code) for topic in request.topics])
 
 

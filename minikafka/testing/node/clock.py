@@ -1,8 +1,9 @@
-"""The clocks of a node, moved ahead of those of its clients.
+"""The clocks of a test node, which `Cluster.advance` moves ahead of the clients' clocks.
 
-Clients go on stamping records with real time, which would make them old on arrival. The records
-stay as they are. Instead each segment is told when it was written by the node's clock, which
-follows from its file's modification time, also after a restart.
+Clients keep stamping records with real time, so after an advance new records would look old on
+arrival. The records are not modified. Instead, each segment is assigned the time at which it was
+written according to the node's clock. That time is derived from the file's modification time, so it
+survives a restart.
 """
 
 from __future__ import annotations
@@ -23,14 +24,17 @@ from minikafka.server.replication.replica_manager import ReplicaManager
 
 _BACKDATED_MS = 60_000
 _Position = tuple[UUID, int, int]
-"""(topic id, partition, offset)"""
+"""A tuple of topic id, partition index and offset."""
 
 
 class MovableClock(AgeClock):
-    """The age clock, and the wall clock that moves with it. `replicas` is set once they exist.
+    """An age clock that moves the node's wall clock along with it.
 
-    With `spares_backdated`, the checks that come by themselves take no segment for older than its
-    file. A producer with a frozen clock would else lose its records to one of them now and then.
+    `replicas` is set once the broker has created its replica manager.
+
+    If `spares_backdated` is true, periodic retention checks never treat a segment as older than its
+    file. Otherwise such a check would occasionally delete the records of a producer whose clock is
+    frozen in the past.
     """
 
     def __init__(self) -> None:
@@ -39,12 +43,16 @@ class MovableClock(AgeClock):
         self.replicas: ReplicaManager | None = None
         self.spares_backdated = False
         self._history: Sequence[tuple[int, int]] = ()
-        # By the end of a segment, which stays when compaction writes a new file.
+        # The key is the segment's end offset, which stays the same when compaction rewrites the
+        # file.
         self._last_written_ms: dict[_Position, int] = {}
         self._first_written_ms: dict[Segment, int] = {}
 
     def set_history(self, history: Sequence[tuple[int, int]]) -> None:
-        """Take the cluster's offsets as (real time from which it held, offset), both in ms."""
+        """Set the history of the cluster's clock offsets, and move this clock to the latest offset.
+
+        Each entry is (real time at which the offset took effect, offset), both in milliseconds.
+        """
         offset_ms = history[-1][1] if history else 0
         missed_ms = offset_ms - self.wall.offset_ms
         self._history = history
@@ -52,11 +60,13 @@ class MovableClock(AgeClock):
             self.wall.offset_ms = offset_ms
             self._last_written_ms.clear()
             self._date_segments()
-        elif missed_ms:  # this node was paused, or down
+        elif missed_ms:  # This node missed an advance while it was paused or down.
             self.jump(missed_ms)
 
     async def step(self, offset_ms: int) -> None:
-        """Move to this offset, run every periodic task once, and wait for them."""
+        """Move the clock to `offset_ms`, run every periodic task once, and wait for those tasks to
+        finish.
+        """
         by_ms = offset_ms - self.wall.offset_ms
         self._date_segments()
         self._roll_old_segments(self.wall.now_ms() + by_ms)
@@ -66,7 +76,8 @@ class MovableClock(AgeClock):
             await asyncio.wait(begun)
 
     def _fire(self) -> int:
-        # At once: a test looks right afterwards, and backdated records are spared only meanwhile.
+        # Run without yielding to the event loop. The test inspects the result immediately
+        # afterwards, and backdated records are protected only during this call.
         with slices_of():
             return self._fire_with_dates()
 
@@ -79,7 +90,7 @@ class MovableClock(AgeClock):
         segments = [each for _, log in self._logs() for each in log.segments.all if each.size]
         backdated = [each for each in segments if each.largest.timestamp < limit_ms]
         for segment in backdated:
-            with suppress(OSError):  # the broker meets it too
+            with suppress(OSError):  # The broker will encounter and report the same error.
                 segment.written_ms = _modified_ms(segment)
         fired = super()._fire()
         for segment in backdated:
@@ -105,13 +116,18 @@ class MovableClock(AgeClock):
         self._last_written_ms, self._first_written_ms = last, first
 
     def _written_ms(self, segment: Segment) -> int:
-        """The node's time at the last append; -1 if its clock had not been moved by then."""
+        """Return the node's time at the segment's last append, or -1 if that was before any
+        advance.
+        """
         real_ms = _modified_ms(segment)
         offsets = [offset_ms for since_ms, offset_ms in self._history if since_ms < real_ms]
         return real_ms + min(offsets[-1], self.wall.offset_ms) if offsets else -1
 
     def _roll_old_segments(self, wall_ms: int) -> None:
-        """Kafka rolls with the next append after `segment.ms`, and compacts nothing until then."""
+        """Roll the active segments that will have reached their maximum age at `wall_ms`.
+
+        Kafka would roll them only on the next append, and could not compact them until then.
+        """
         for partition, log in self._logs():
             active, settings = log.segments.active, log.settings
             limit_ms = settings.segment_ms
@@ -132,7 +148,12 @@ def _modified_ms(segment: Segment) -> int:
 
 
 def _date_producers(log: PartitionLog, from_offset: int, written_ms: int) -> None:
-    """Producers expire by their last timestamp, after which their retries would be duplicates."""
+    """Raise the last timestamp of each producer that wrote at or after `from_offset` to
+    `written_ms`.
+
+    Producer state expires based on that timestamp, and the retries of an expired producer would
+    create duplicates.
+    """
     for producer in log.producers.entries.values():
         if producer.last_offset >= from_offset:
             producer.last_timestamp = max(producer.last_timestamp, written_ms)

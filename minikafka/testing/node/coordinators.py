@@ -1,7 +1,7 @@
-"""The groups and transactions that a node coordinates.
+"""Test kit commands for the groups and transactions that a node coordinates.
 
-Changes are decisions like those of requests: they are appended to the coordinator's log, and hold
-after a failover. The decisions themselves are in `group_shard` and `transaction_shard`.
+Like the changes that requests make, these changes are appended to the coordinator's log, so they
+survive a failover. The operations on a single shard are in `group_shard` and `transaction_shard`.
 """
 
 from __future__ import annotations
@@ -46,13 +46,15 @@ _MARKER_POLL_S: Final = 0.001
 
 
 class Presence:
-    """On which connection each member id and transactional id was last used."""
+    """Tracks the connection on which each member id and transactional id was last used."""
 
     def __init__(self) -> None:
         self._speakers: dict[str, tuple[str, ClientConnection]] = {}
 
     def filter(self, call: Call) -> None:
-        """Note who speaks."""
+        """Record the client id and connection of a request that has a member id or transactional
+        id.
+        """
         field = _SPEAKER_FIELDS.get(call.key)
         if field is not None and (name := getattr(call.request, field)):
             self._speakers.pop(name, None)
@@ -61,16 +63,23 @@ class Presence:
                 del self._speakers[next(iter(self._speakers))]
 
     def client_id(self, name: str) -> str:
-        """Of the client that has last used this id here; empty if none has."""
+        """Return the id of the client that last used this member or transactional id
+        here, or "".
+        """
         return self._speakers[name][0] if name in self._speakers else ""
 
     def has_left(self, name: str) -> bool:
-        """Whether that client's connection is closed."""
+        """Return whether the connection that last used this member or transactional
+        id is closed.
+        """
         return name in self._speakers and self._speakers[name][1].closed
 
 
 class Groups:
-    """Methods raise NotReadyError while a shard is loading, or if the group's is elsewhere."""
+    """The commands for the groups that this node coordinates.
+
+    Methods raise NotReadyError while a shard is loading, or if another node coordinates the group.
+    """
 
     def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
         self._services = services
@@ -80,23 +89,24 @@ class Groups:
         self._removed: deque[str] = deque(maxlen=_SPEAKERS_MAX)
 
     def filter(self, call: Call) -> None:
-        """Log what a request about membership does to its group."""
+        """Arrange for the group's new state to be logged as an event after a membership request."""
         if call.key in _OF_MEMBERS or call.key == ApiKey.LEAVE_GROUP:
             log = partial(self._log, call.request.group_id)
             call.observers.append(log)
-            if call.key == ApiKey.JOIN_GROUP:  # is answered only when the rebalance ends
+            # The response to JoinGroup is only sent when the rebalance completes.
+            if call.key == ApiKey.JOIN_GROUP:
                 self._services.loop.call_soon(log)
         if call.key in _MODERN_HEARTBEATS and call.request.member_id in self._removed:
             call.edits.append(_invite_to_rejoin)
 
     def describe(self, group: str) -> object:
-        """The fields of a `Group`, and the topics if it is a share group."""
+        """Return the fields of a `Group`, and the group's topics if it is a share group."""
         shard = self._shard(group)
         fields = (*shard.state_of(group), shard.members(group), shard.committed(group))
         return fields, shard.queue_topics(group)
 
     def queues_of(self, clients: Collection[str]) -> dict[str, list[str]]:
-        """The share groups in which these clients are members, with their topics."""
+        """Return the share groups that have one of `clients` as a member, each with its topics."""
         return {
             group: topics
             for shard, group, member in self._members()
@@ -104,11 +114,11 @@ class Groups:
         }
 
     def names(self) -> list[str]:
-        """The member ids, client ids and instance ids of all members."""
+        """Return the member ids, client ids and instance ids of all members."""
         return [name for _, _, member in self._members() for name in member.names]
 
     def offsets(self) -> dict[str, Any]:
-        """The committed offsets of all groups, for `restore`."""
+        """Return the committed offsets of all groups in the form that `restore` accepts."""
         return {key: each for shard in self._shards() for key, each in shard.offsets().items()}
 
     def require_loaded(self) -> None:
@@ -116,7 +126,10 @@ class Groups:
         self._shards()
 
     async def expel(self, group: str, name: str | None) -> None:
-        """Remove the members with this name, or all. Raises ValueError if there are none."""
+        """Remove the members with the id `name`, or all members if it is None.
+
+        Raises ValueError if no member matches.
+        """
         shard = self._shard(group)
         members = shard.members(group)
         chosen = [member for member in members if name is None or name in member.names]
@@ -129,7 +142,9 @@ class Groups:
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Shorten the sessions of the members that are named or have left."""
+        """Shorten by `by_ms` the sessions of members that have disconnected or are listed in
+        `silent`.
+        """
         for shard, group, member in list(self._members()):
             is_silent = self._presence.has_left(member.member_id) or set(member.names) & set(silent)
             if is_silent and shard.shorten_session(group, member.member_id, by_ms):
@@ -143,8 +158,11 @@ class Groups:
         queues: Mapping[str, Collection[TopicPartition]],
         keep: Collection[str],
     ) -> None:
-        """Remove all members but those of the clients in `keep`, and set all offsets. `queues` has
-        by share group the partitions that have a state."""
+        """Remove all members except those of the clients in `keep`, and replace all committed
+        offsets.
+
+        `queues` maps each share group to the partitions for which it has stored state.
+        """
         runtime = self._services.groups
         self._removed += (m.member_id for *_, m in self._members() if m.client_id not in keep)
         for shard in self._shards():
@@ -160,7 +178,7 @@ class Groups:
         try:
             text = self._shard(group).summary(group)
         except NotReadyError:
-            return  # the client is told so, which is logged as an error
+            return  # The client receives an error for the same reason, and that error is logged.
         if self._logged.get(group) != text:
             self._logged[group] = text
             self._events.add("group", text)
@@ -171,7 +189,7 @@ class Groups:
                 yield from ((shard, group, member) for member in shard.members(group))
 
     def _shards(self, group: str | None = None) -> list[GroupShard]:
-        # Like the coordinator itself, loaded with the first group: it would slow down the start.
+        # Imported with the first group, like the coordinator itself, to keep startup fast.
         from minikafka.testing.node.group_shard import GroupShard
 
         contexts = active_contexts(self._services.groups, group)
@@ -182,7 +200,11 @@ class Groups:
 
 
 class Transactions:
-    """Methods raise NotReadyError while a shard is loading, or if the id's is elsewhere."""
+    """The commands for the transactions that this node coordinates.
+
+    Methods raise NotReadyError while a shard is loading, or if another node coordinates the
+    transactional id.
+    """
 
     def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
         self._services = services
@@ -190,18 +212,26 @@ class Transactions:
         self._events = events
 
     def names(self) -> list[str]:
-        """All transactional ids, and the ids of their clients."""
+        """Return all transactional ids and the client ids of their producers."""
         ids = [name for shard in self._shards() for name in shard.ids()]
         return [*ids, *map(self._presence.client_id, ids)]
 
     async def fence(self, transactional_id: str) -> None:
-        """Raises ValueError for an unknown id, KafkaError while its transaction is aborted."""
+        """Fence the producer that uses a transactional id.
+
+        Raises ValueError for an unknown id, and KafkaError while the open transaction is being
+        aborted.
+        """
         shard = self._shards(transactional_id)[0]
         shard.fence(transactional_id)
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Before the clock moves: abort what will have timed out, and spare the others."""
+        """Prepare the transactions for a clock jump of `by_ms`.
+
+        Transactions of disconnected or `silent` producers are aborted if they would time out. All
+        other transactions are extended.
+        """
         for shard in self._shards():
             for name in shard.ids():
                 is_named = name in silent or self._presence.client_id(name) in silent
@@ -212,7 +242,10 @@ class Transactions:
                     self._events.add("time", f"the transaction of {name} has timed out")
 
     async def markers_written(self) -> bool:
-        """Wait until no transaction is ending; gives up, for a fault may be in the way."""
+        """Wait until no transaction is waiting for its markers, and return whether that happened.
+
+        The wait is limited, because a fault may prevent the markers from being written.
+        """
         for _ in range(_MARKER_POLLS):
             if not any(shard.is_ending() for shard in self._shards()):
                 return True
@@ -220,14 +253,16 @@ class Transactions:
         return False
 
     async def require_ended(self) -> None:
-        """Raise ClusterError if a transaction is open."""
+        """Raise ClusterError if a transaction is open, or NotReadyError if markers are still
+        pending.
+        """
         if names := [name for shard in self._shards() for name in shard.open_ids()]:
             raise ClusterError(f"transactions are still open: {', '.join(names)}")
         if not await self.markers_written():
             raise NotReadyError("the markers of a transaction are not written yet")
 
     async def abort_all(self, forget: bool) -> None:
-        """Abort all open transactions; with `forget`, remove all transactional ids too."""
+        """Abort all open transactions. If `forget` is true, also remove all transactional ids."""
         for shard in self._shards():
             for name in shard.open_ids():
                 shard.abort(name)
@@ -243,7 +278,11 @@ class Transactions:
 
 
 def _invite_to_rejoin(response: Any) -> None:
-    """For a member whose group has gone with it: GROUP_ID_NOT_FOUND is fatal to clients."""
+    """Replace GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID in a heartbeat response.
+
+    The test kit may delete a group along with its members. Clients treat the first error as fatal,
+    but rejoin after the second.
+    """
     if response.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
         response.error_code, response.error_message = ErrorCode.UNKNOWN_MEMBER_ID, None
 
@@ -251,7 +290,11 @@ def _invite_to_rejoin(response: Any) -> None:
 def active_contexts(
     runtime: CoordinatorRuntime[Any], key: str | None
 ) -> list[CoordinatorContext[Any]]:
-    """All that are led here, or the one of `key`. Raises NotReadyError."""
+    """Return the coordinator shards that this node leads, or only the shard of `key` if it is
+    given.
+
+    Raises NotReadyError if a shard is loading, or if the shard of `key` is on another node.
+    """
     found = list(runtime.contexts())
     if key is not None:
         name = f"{runtime.topic}-{runtime.partition_for(key)}"

@@ -1,4 +1,4 @@
-"""A real disk that can be full, slow or broken, and that need not wait for fsync."""
+"""A real disk on which a test can simulate lack of space, latency and I/O errors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ from minikafka.testing.timing import block
 
 
 class FaultyDisk(LocalDisk):
-    """Without `fsync` nothing is flushed, which loses nothing when only a process is killed."""
+    """A local disk that applies the cluster's disk faults.
+
+    If `fsync` is false, nothing is flushed. That loses no data as long as only processes are
+    killed.
+    """
 
     def __init__(self, node: int, *, fsync: bool) -> None:
         super().__init__(durable=fsync)
@@ -27,7 +31,9 @@ class FaultyDisk(LocalDisk):
         self._new_file = partial(_FaultyFile, self._health, self._open_files)
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """These `DiskFault`s hold from now on."""
+        """Replace the active faults with those of the given `DiskFault` tuples that apply to this
+        node.
+        """
         own = [fault for fault in map(DiskFault._make, faults) if self._node in fault.nodes]
         self._health.errors = {fault.errno for fault in own}
         self._health.latency_s = sum(fault.latency_s for fault in own)
@@ -53,7 +59,7 @@ class FaultyDisk(LocalDisk):
 
 
 class _Health:
-    """The faults of a disk and of all its files."""
+    """The current faults of a disk, shared with all of its open files."""
 
     def __init__(self) -> None:
         self.errors: set[int] = set()

@@ -1,4 +1,4 @@
-"""What an admin client can change besides topics: configs, quotas, credentials, ACLs, features."""
+"""Saves and restores dynamic configs, quotas, credentials, delegation tokens, ACLs and features."""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ Settings = Mapping[str, Mapping[Any, Any]]
 
 
 def saved_settings(image: MetadataImage) -> Settings:
-    """All of them as flat maps of plain values."""
+    """Extract the configs, quotas, credentials, tokens, ACLs and features as dicts of
+    plain values.
+    """
     return {
         "configs": _flat(image.configs),
         "quotas": _flat(image.client_quotas),
@@ -48,9 +50,10 @@ def saved_settings(image: MetadataImage) -> Settings:
 def restoring_records(
     image: MetadataImage, saved: Settings, removed: Collection[str], unchanged: Collection[str]
 ) -> Iterator[Message]:
-    """The records that lead back to `saved`, once the topics in `removed` have lost their configs.
+    """Yield the metadata records that change `image` back to the `saved` settings.
 
-    The topics in `unchanged` are to have the configs that they have in `image`.
+    The records assume that the topics in `removed` have been deleted along with their configs. The
+    topics in `unchanged` end up with the configs that they have in `image`.
     """
     present = saved_settings(image)
     configs, wanted = dict(present["configs"]), dict(saved["configs"])
@@ -93,6 +96,8 @@ def _flat(nested: Mapping[Any, Mapping[str, Any]]) -> dict[Any, Any]:
 
 
 def _changes(present: Mapping[Any, Any], wanted: Mapping[Any, Any]) -> list[tuple[Any, Any]]:
-    """(key, wanted value or None) wherever they differ."""
+    """Return (key, wanted value) for each key whose values differ. The value is None for a key to
+    remove.
+    """
     keys = {**present, **wanted}
     return [(key, wanted.get(key)) for key in keys if present.get(key) != wanted.get(key)]

@@ -1,4 +1,4 @@
-"""Reads and changes the groups of one partition of `__consumer_offsets`, of any kind."""
+"""Reads and modifies the groups of all types in one partition of `__consumer_offsets`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ SavedOffsets = Mapping[TopicPartition, bytes]
 
 
 class GroupShard(ShardWriter):
-    """A short-lived view of an active shard."""
+    """A short-lived view of an active group coordinator shard."""
 
     def __init__(
         self, context: CoordinatorContext[GroupCoordinatorShard], image: MetadataImage
@@ -42,18 +42,18 @@ class GroupShard(ShardWriter):
         self._image = image
 
     def groups(self) -> list[str]:
-        """All group ids."""
+        """Return the ids of all groups in this shard."""
         return list({**self._state.groups, **self._state.modern_groups})
 
     def state_of(self, group: str) -> tuple[str, int]:
-        """The name of the group's state, and its generation or epoch."""
+        """Return the name of the group's state, and its generation or epoch."""
         if (modern := self._state.modern_groups.get(group)) is not None:
             return modern.state, modern.epoch
         classic = self._state.groups.get(group)
         return ("Dead", 0) if classic is None else (classic.state.value, classic.generation)
 
     def members(self, group: str) -> list[Member]:
-        """The members with their assignments."""
+        """Return the group's members with their assigned partitions."""
         if (modern := self._state.modern_groups.get(group)) is not None:
             return [
                 Member(m.member_id, m.metadata.client_id, m.instance_id, self._reads(modern, m))
@@ -72,7 +72,9 @@ class GroupShard(ShardWriter):
         ]
 
     def queue_topics(self, group: str) -> list[str] | None:
-        """The topics that a share group has read or asks for; None for any other group."""
+        """Return the topics that a share group has read or subscribes to, or None for other group
+        types.
+        """
         modern = self._state.modern_groups.get(group)
         if modern is None or modern.kind.name != "share":
             return None
@@ -81,7 +83,7 @@ class GroupShard(ShardWriter):
         return sorted(names | modern.all_subscribed_topics())
 
     def summary(self, group: str) -> str:
-        """The group in one line."""
+        """Describe the group's state and assignments in one line, for the event log."""
         state, generation = self.state_of(group)
         if state == "NotReady":
             streams = cast("StreamsGroup", self._state.modern_groups[group])
@@ -96,11 +98,11 @@ class GroupShard(ShardWriter):
         return f"{group} is {state.lower()} in generation {generation}{''.join(members)}"
 
     def committed(self, group: str) -> dict[TopicPartition, int]:
-        """The committed offsets."""
+        """Return the group's committed offset for each partition."""
         return {partition: value.offset for partition, value in self._values(group).items()}
 
     def offsets(self) -> dict[str, SavedOffsets]:
-        """The encoded offsets of all groups that have any."""
+        """Return the encoded offset records of every group that has committed offsets."""
         version = records.OFFSET_COMMIT_VERSION
         return {
             group: {key: encode(value, version) for key, value in self._values(group).items()}
@@ -108,7 +110,7 @@ class GroupShard(ShardWriter):
         }
 
     def remove_member(self, group: str, member_id: str) -> None:
-        """Remove a member, and let the others rebalance."""
+        """Remove a member from its group and trigger a rebalance of the remaining members."""
         state = self._state
 
         def decide(decision: Decision, now: CurrentTime) -> None:
@@ -121,7 +123,9 @@ class GroupShard(ShardWriter):
         self.write(decide)
 
     def shorten_session(self, group: str, member_id: str, by_ms: int) -> bool:
-        """Take time off a member's session; returns whether that has ended it."""
+        """Shorten a member's session by `by_ms`. If that expires it, remove the member and return
+        True.
+        """
         key, timer = (SESSION, group, member_id), self._state.timer
         due_ms = timer.due(key)
         if due_ms is None:
@@ -133,7 +137,11 @@ class GroupShard(ShardWriter):
         return True
 
     def restore(self, offsets: Mapping[str, SavedOffsets], keep: Collection[str]) -> None:
-        """Delete the groups without a member of a client in `keep`, and set all offsets."""
+        """Remove all members except those of the clients in `keep`, and replace all committed
+        offsets.
+
+        Groups that have no members left are deleted.
+        """
         for group in self.groups():
             gone = [each.member_id for each in self.members(group) if each.client_id not in keep]
             if group in self._state.groups:
@@ -146,7 +154,7 @@ class GroupShard(ShardWriter):
             self.write(partial(self._set_offsets, group, offsets.get(group, {})))
 
     def restore_queue(self, group: str, partitions: Collection[TopicPartition]) -> None:
-        """Let it be a share group, of which just these partitions have a state."""
+        """Create or update a share group so that exactly `partitions` are marked as initialized."""
         from minikafka.server.coordinators.group.share.group import PartitionStates, ShareGroup
 
         state = self._state
@@ -155,12 +163,14 @@ class GroupShard(ShardWriter):
             for name in {topic for topic, _ in partitions}
         }
         record = PartitionStates({}, initialized, ()).record(group, state.topics)
-        # The name may be that of a group of another kind, which is kept.
+        # If a group of another type has the same name, that group is left unchanged.
         if not state.has(group) or state.find(ShareGroup, group) is not None:
             self.write(lambda decision, now: decision.records.append(record))
 
     def _reads(self, group: ModernGroup[Any], member: ModernMember) -> tuple[TopicPartition, ...]:
-        """Its partitions; in a streams group, those that its active tasks read."""
+        """Return a member's partitions. For a streams group, these are the inputs of its active
+        tasks.
+        """
         held, image = set(member.assignment.held()), self._image
         if group.kind.name != "streams":
             topics = image.topics_by_id

@@ -1,4 +1,6 @@
-"""The dispatcher's interceptor: runs the filters on each client request, logs answered errors."""
+"""Intercepts client requests to apply the test kit's filters and to log error
+responses as events.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,10 @@ _ROUTINE: Final = (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED)
 
 
 class RequestFilters:
-    """Stands between decoding and the handlers. Requests of other brokers pass untouched."""
+    """Runs the filters on each client request after decoding and before the request handler.
+
+    Requests from other brokers are passed through unchanged.
+    """
 
     def __init__(
         self,
@@ -61,7 +66,7 @@ class RequestFilters:
         self._filters = (*filters, faults.filter)
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
-        """As `Dispatcher.handle`."""
+        """Filter a request and pass what remains of it to `Dispatcher.handle`."""
         if context.listener not in CLIENT_LISTENERS:
             self._dispatcher.handle(api, context, request)
             return
@@ -80,7 +85,7 @@ class RequestFilters:
 
         def answered(data: bytes) -> None:
             if call.key == ApiKey.FETCH and set(self._faults.candidates(call)) - set(known_faults):
-                # It was already waiting when the fault began, and must not slip through.
+                # The fetch was already waiting when the fault began, so it is filtered again.
                 services.loop.call_soon(self.intercept, api, context, request)
             else:
                 self._respond(call, data)
@@ -91,7 +96,8 @@ class RequestFilters:
         is_lookup = call.key == ApiKey.FIND_COORDINATOR
         topic = _COORDINATOR_TOPICS.get(call.request.key_type) if is_lookup else None
         if topic is not None and topic not in services.image.topics:
-            missing = [topic]  # spares the first client a backoff of up to a second
+            # Creating the topic first saves the client a backoff of up to a second.
+            missing = [topic]
         if missing:
             call.copy_records()
             services.scope.spawn(self._create_first(missing, forward), f"create {missing[0]}")
@@ -101,7 +107,8 @@ class RequestFilters:
     async def _create_first(self, topics: list[str], forward: Callable[[], None]) -> None:
         try:
             await self._metadata.applied(await self._metadata.create_with_defaults(topics))
-        except (ValueError, KafkaError) as error:  # the client is told what any broker would say
+        # The client then receives the broker's normal response.
+        except (ValueError, KafkaError) as error:
             self._events.add("error", str(error))
         finally:
             forward()
@@ -125,7 +132,9 @@ class RequestFilters:
 
 
 class _Tap(Exchange):
-    """Stands in for an exchange, and diverts its response as one piece of bytes."""
+    """Wraps an exchange and passes its response to a callback as one bytes object instead of
+    sending it.
+    """
 
     def __init__(self, exchange: Exchange, answered: Callable[[bytes], None]) -> None:
         self._exchange = exchange
@@ -163,7 +172,7 @@ class _Tap(Exchange):
 
 
 def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
-    """The error codes anywhere in a response, each with its topic and partition."""
+    """Yield a description of each error code in a response, with its topic and partition."""
     codes, lists = _fields_with_errors(struct.__class__)
     topic = topic or call.topic_name(struct)
     for field in codes:
@@ -177,7 +186,11 @@ def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
 
 
 def _remedy(code: int) -> str:
-    """Clients show only the code for a codec that is not installed."""
+    """Return an installation hint if the error is caused by a missing compression library, or else
+    "".
+
+    Clients display only the error code, which does not reveal the cause.
+    """
     try:
         if code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE:
             compress(Codec.SNAPPY, b"")
@@ -189,7 +202,9 @@ def _remedy(code: int) -> str:
 
 @cache
 def _fields_with_errors(struct: type) -> tuple[list[str], list[str]]:
-    """The fields that are error codes, and the lists that have some inside."""
+    """Return the names of a struct's error code fields, and of its arrays that contain
+    such fields.
+    """
     fields = fields_of(struct)
     return (
         [f.name for f in fields if f.name.endswith("error_code")],

@@ -1,9 +1,12 @@
-"""Clients that were still connected at a reset, and the topics that they used.
+"""Handles clients that were still connected when the cluster was reset.
 
-A producer that loses its connection asks for all topics that it knew, and the broker creates them
-again. So between tests a single broker leaves the connections of producers alone, as when somebody
-deletes a topic, and a topic comes back when it is written to. If one comes back without that, as
-with a consumer, a periodic refresh or several brokers, an event names the client.
+A producer that loses its connection requests metadata for all topics that it knew, which makes the
+broker recreate them. To avoid that, a single-broker cluster keeps the connections of producers open
+between tests. The producer sees the same as if its topics had been deleted, and a topic is
+recreated only when the producer writes to it.
+
+A consumer, a periodic metadata refresh or a client of a multi-broker cluster can still recreate a
+topic. In that case an event names the client.
 """
 
 from __future__ import annotations
@@ -39,7 +42,9 @@ _OF_PRODUCERS: Final = frozenset(
 
 
 class LeftOverClients:
-    """Knows the ids of those clients, and tells the relays what their connections are used for."""
+    """Remembers the ids of leftover clients, and records on each relay how its
+    connection is used.
+    """
 
     def __init__(self, network: Network, events: EventLog) -> None:
         self._network = network
@@ -47,12 +52,14 @@ class LeftOverClients:
         self._ids: Collection[str] = ()
 
     def set_ids(self, ids: Collection[str]) -> None:
-        """These clients were connected at one of the last resets."""
+        """Set the ids of the clients that were connected during recent resets."""
         self._ids = ids
 
     def notice(self, call: Call, context: RequestContext) -> list[str]:
-        """Take note of a request. Returns the topics to create before it is served: those that a
-        producer whose connection was spared writes to, since it believes that they are there.
+        """Record a request, and return the topics that must be created before it is processed.
+
+        These are the missing topics that a leftover producer writes to, because the producer
+        assumes that they still exist.
         """
         relay = self._network.relay_at(context.exchange.connection.peer)
         if relay is None:
@@ -64,7 +71,7 @@ class LeftOverClients:
             return _creatable((topic for (topic, _), _ in call.places()), context)
         is_left_over = relay.was_spared or call.client_id in self._ids
         if call.key == ApiKey.ADD_PARTITIONS_TO_TXN and is_left_over:
-            # librdkafka would repeat this request for ever, and never ask for the topic.
+            # librdkafka would retry this request forever without requesting the topic's metadata.
             return _creatable((each.name for each in call.request.v3_and_below_topics), context)
         if call.key == ApiKey.METADATA and call.request.allow_auto_topic_creation and is_left_over:
             for topic in _creatable((topic for (topic, _), _ in call.places()), context):

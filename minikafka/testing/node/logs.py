@@ -1,4 +1,6 @@
-"""The logs of a node: reading their records, saving them, and filling new ones from a snapshot."""
+"""Test kit commands that read a node's partition logs, save them, and refill them
+from a snapshot.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ _CHUNK_BYTES: Final = 1 << 20
 
 
 class Logs:
-    """Methods raise KafkaError for a partition that is not led here."""
+    """The commands for this node's logs. Reading a partition that it does not lead raises
+    KafkaError.
+    """
 
     def __init__(self, services: BrokerServices) -> None:
         self._services = services
@@ -28,33 +32,45 @@ class Logs:
         services.replicas.on_started.append(self._fill)
 
     def read(self, topic: str, index: int, committed: bool) -> list[Record]:
-        """The records that a consumer of this isolation level gets."""
+        """Return the records that a consumer would read, with `read_committed` if `committed` is
+        true.
+        """
         return list(_records(self._leader(topic, index), 0, committed))
 
     def next_record(self, topic: str, index: int, offset: int) -> int | None:
-        """The offset of the first committed record from `offset` on; None if there is none."""
+        """Return the offset of the first committed record at or after `offset`, or None if there is
+        none.
+        """
         partition = self._leader(topic, index)
-        if offset > partition.log.log_end_offset:  # a position from before a reset
+        # The offset refers to the log as it was before a reset.
+        if offset > partition.log.log_end_offset:
             offset = 0
         return next((record.offset for record in _records(partition, offset, True)), None)
 
     def has_written(self, topic: str) -> bool:
-        """Whether a replica of the topic has ever had a record."""
+        """Return whether a replica of the topic on this node has ever contained a record."""
         return any(p.topic == topic and p.log.log_end_offset for p in self._services.replicas)
 
     def states(self) -> dict[TopicPartition, LogState]:
-        """Of all logs that are led here, but the internal ones."""
+        """Return the `LogState` of each partition that this node leads, except those of internal
+        topics.
+        """
         return {(log.topic, log.partition): _state(log) for log in self._led()}
 
     def save(self, directory: str) -> dict[TopicPartition, LogState]:
-        """Copy the batches of these logs into `directory`."""
+        """Copy the batches of the non-internal partitions that this node leads into `directory`.
+
+        Return the `LogState` of each copied log.
+        """
         for log in self._led():
             with open(f"{directory}/{log.topic}-{log.partition}", "wb") as file:
                 file.writelines(map(pack, _chunks(log, 0, log.log_end_offset)))
         return self.states()
 
     def fill_when_created(self, directory: str, logs: Mapping[TopicPartition, Any]) -> None:
-        """The next replicas of these partitions begin with what was saved in `directory`."""
+        """Arrange for these partitions to be filled from the files in `directory` when they are
+        recreated.
+        """
         self._to_fill = {key: (directory, LogState(*state)) for key, state in logs.items()}
 
     def _fill(self, partition: Partition) -> None:
@@ -74,7 +90,8 @@ class Logs:
         if not log.log_end_offset:
             log.truncate_fully_and_start_at(state.end_offset)
         log.advance_log_start(state.start_offset)
-        # Producers that live on are ahead of the saved sequences; unknown ones may begin anywhere.
+        # Surviving producers are ahead of the saved sequence numbers. A producer that the log does
+        # not know may start at any sequence number.
         log.producers.clear()
         if partition.is_leader:
             log.assign_leader_epoch(partition.leader_epoch)
@@ -99,7 +116,7 @@ def _state(log: PartitionLog) -> LogState:
 
 
 def _chunks(log: PartitionLog, offset: int, end_offset: int) -> Iterator[memoryview]:
-    """The batches between two offsets, some whole ones at a time."""
+    """Yield the batches between two offsets in chunks that contain only complete batches."""
     offset = max(offset, log.log_start_offset)
     while True:
         region = log.read(offset, _CHUNK_BYTES, max_offset=end_offset, min_one_batch=True).region

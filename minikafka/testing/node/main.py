@@ -1,4 +1,6 @@
-"""The process of a node: it serves its control channel, and lives as long as that is open."""
+"""The entry point of a node process, which serves its control channel and exits when
+that closes.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,10 @@ _YOUNG_OBJECTS: Final = 20_000
 
 
 def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any]) -> None:
-    """Run the node of this `NodeSpec`. `conditions` are commands to obey before it starts."""
+    """Run the node that the `NodeSpec` tuple `fields` describes.
+
+    `conditions` maps commands to their arguments. These commands run before the broker starts.
+    """
     spec = NodeSpec(*fields)
     events = EventLog(spec.directory, spec.node_id)
     gc.set_threshold(_YOUNG_OBJECTS)
@@ -59,14 +64,14 @@ async def _serve(control: socket.socket, agent: Agent) -> None:
             for number, command, arguments in unpacker:
                 writer.write(pack((number, *await _execute(agent, command, arguments))))
     except ConnectionError:
-        return  # the test process was killed in a call
+        return  # The test process was killed during a call.
 
 
 async def _execute(agent: Agent, command: str, arguments: Any) -> tuple[str | None, object]:
     try:
         result = agent.command(command)(*arguments)
         return None, await result if inspect.isawaitable(result) else result
-    except MissingExtraError as error:  # waiting would not help
+    except MissingExtraError as error:  # Retrying would not help.
         return ClusterError.__name__, error.message
     except (NotReadyError, KafkaError) as error:
         return NotReadyError.__name__, str(error)
@@ -74,5 +79,5 @@ async def _execute(agent: Agent, command: str, arguments: Any) -> tuple[str | No
         return ValueError.__name__, str(error)
     except ClusterError as error:
         return ClusterError.__name__, str(error)
-    except Exception:  # noqa: BLE001 -- supervision: it is raised in the test
+    except Exception:  # noqa: BLE001  # The error is raised again in the test process.
         return ClusterError.__name__, f"{command} failed in a node:\n{traceback.format_exc()}"

@@ -1,4 +1,4 @@
-"""The cluster's metadata in a node: describing it, logging its changes, and changing it."""
+"""Test kit commands that read and change the cluster metadata, and the events for its changes."""
 
 from __future__ import annotations
 
@@ -38,8 +38,10 @@ _CREATE_TIMEOUT_MS: Final = 20_000
 
 
 class Metadata:
-    """Methods that change something are for the active controller, and return the offset at which
-    the change is in effect. They raise KafkaError on any other node.
+    """The metadata commands of one node.
+
+    Methods that change the metadata return the offset at which the change takes effect. Except for
+    `create_with_defaults`, they raise KafkaError unless this node is the active controller.
     """
 
     def __init__(self, broker: Broker, services: BrokerServices, events: EventLog) -> None:
@@ -59,7 +61,7 @@ class Metadata:
         )
 
     def view(self) -> tuple[object, ...]:
-        """The fields of a `ClusterView`."""
+        """Return the fields of a `ClusterView`."""
         image = self._image
         return (
             image.offset,
@@ -75,19 +77,26 @@ class Metadata:
         )
 
     def settings(self) -> object:
-        """Dynamic configs, quotas, credentials, ACLs and features, for `restore`."""
+        """Return the dynamic configs, quotas, credentials, ACLs and features in the form that
+        `restore` accepts.
+        """
         return saved_settings(self._image)
 
     def highest_leader_epoch(self) -> int:
-        """Of all partitions that this process has seen, deleted ones too."""
+        """Return the highest leader epoch that this process has seen, including those of deleted
+        partitions.
+        """
         return self._highest_epoch
 
     async def applied(self, offset: int) -> None:
-        """Wait for the metadata up to `offset`, and for the logs of the new replicas."""
+        """Wait until the node has applied the metadata up to `offset` and created the logs of new
+        replicas.
+        """
         while self._image.offset < offset:
             await self._published.wait()
         count = -1
-        while count != (count := len(self._services.replicas)):  # some more in each turn
+        # Each event loop iteration creates only some of the logs.
+        while count != (count := len(self._services.replicas)):
             await yield_to_loop()
 
     # -- changes ----------------------------------------------------------------------------------
@@ -100,7 +109,11 @@ class Metadata:
         config: Mapping[str, str],
         replace: bool,
     ) -> int:
-        """With `replace`, a topic of that name goes if it differs. Raises ValueError."""
+        """Create a topic. Raises ValueError if the controller rejects it.
+
+        If `replace` is true, an existing topic of that name is kept if it matches the arguments,
+        and is deleted first if it does not.
+        """
         topic = CreatableTopic(
             name=name,
             num_partitions=partitions,
@@ -124,14 +137,17 @@ class Metadata:
             ):
                 return await self.commit([])
             self._quorum.append([RemoveTopicRecord(topic_id=old.topic_id)])
-        # Decided here: a request would wait for its timeout on a controller that is cut off.
+        # The controller logic is called directly, because a request to an isolated controller would
+        # wait for its full timeout.
         context = ControllerRequestContext(_CREATE_VERSION, loop_time_ms())
         decision = create_topics(self.state(), CreateTopicsRequest(topics=[topic]), context)
         _require_created(decision.response)
         return await self.commit(decision.records)
 
     async def create_with_defaults(self, names: Sequence[str]) -> int:
-        """Create those that are missing, as a client's first request would; on any node."""
+        """Create the missing topics with default settings, as automatic creation does. Works on any
+        node.
+        """
         topics = [creatable_topic(name, self._services.settings) for name in names]
         request = CreateTopicsRequest(topics=topics, timeout_ms=_CREATE_TIMEOUT_MS)
         response = await self._services.controller.handle(request, _CREATE_VERSION, None)
@@ -142,7 +158,10 @@ class Metadata:
         return self._image.offset
 
     async def elect(self, topic: str, index: int, leader: int | None) -> int:
-        """Elect `leader`, or any other in-sync replica. Raises ValueError if there is none."""
+        """Make `leader` the partition's leader, or another in-sync replica if `leader` is None.
+
+        Raises ValueError if there is no such in-sync replica.
+        """
         found = self.state().image.topics[topic]
         partition = found.partitions[index]
         if leader == partition.leader:
@@ -164,9 +183,10 @@ class Metadata:
         settings: Any,
         emptied: Collection[str],
     ) -> int:
-        """Remove and create topics, and go back to `settings`, in one atomic batch.
+        """Delete and create topics and restore the saved `settings`, all in one atomic batch.
 
-        `created` has ids and replicas. The topics in `emptied` keep their present configs.
+        `created` maps each topic name to its topic id and replica assignment. The topics in
+        `emptied` keep their current configs.
         """
         state = self.state()
         topics = state.image.topics
@@ -181,14 +201,18 @@ class Metadata:
         return await self.commit(records)
 
     def state(self) -> ControllerState:
-        """The controller's."""
+        """Return the controller's state. Raises NOT_CONTROLLER unless this node is the active
+        controller.
+        """
         if self._controller is None or not self._quorum.is_leader:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         return self._controller.state
 
     async def commit(self, records: Sequence[Any]) -> int:
-        """Append these records, and wait until they are committed."""
-        self.state()  # raises on any other node
+        """Append records to the metadata log, wait until they are committed, and return the last
+        offset.
+        """
+        self.state()  # This raises unless the node is the active controller.
         offset = self._quorum.append(records) if records else self._quorum.log_end_offset - 1
         await self._quorum.committed(offset)
         return offset

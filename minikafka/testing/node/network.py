@@ -1,7 +1,9 @@
-"""The network of a node. As in the simulation, the event loop is the seam (ADR 1).
+"""Network fault injection for a test node. As in the simulation, it hooks into the event loop (ADR
+1).
 
-A connection has its `Relay` at the end that knows both parties: a client's where it is accepted,
-one between nodes where it is opened. Clients have a listener of their own to tell them apart.
+Each connection has one `Relay`, at the end that can identify both parties. That is the accepting
+end for a client connection, and the connecting end for a connection between nodes. Clients use a
+separate listener, which distinguishes them from nodes.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from minikafka.testing.node.relay import Relay
 
 
 class Network:
-    """Owns the relays of a node, and the faults that apply to them."""
+    """Owns the relays of a node and applies the active network faults to them."""
 
     def __init__(self, spec: NodeSpec) -> None:
         self._node = spec.node_id
@@ -29,39 +31,44 @@ class Network:
         self._changed = asyncio.Event()
 
     def relay(self, protocol: Any, peer: Peer) -> Relay:
-        """The protocol to give to the loop instead of `protocol`."""
+        """Wrap `protocol` in a relay, which the event loop then uses as the
+        connection's protocol.
+        """
         return Relay(protocol, peer, self._update)
 
     async def reachable(self, peer: int) -> None:
-        """Wait while a handshake with this node would not get through."""
+        """Wait until no fault cuts the link to the node `peer` in either direction."""
         while any(f.is_cut for way in self._matching(self._faults, peer, None) for f in way):
             await self._changed.wait()
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """These `LinkFault`s hold from now on."""
+        """Replace the active faults with the given `LinkFault` tuples."""
         self._faults = [LinkFault(*each) for each in faults]
         self._update_all()
         self._changed.set()
         self._changed.clear()
 
     def hold_clients(self, is_held: bool) -> None:
-        """Let the requests of clients wait, or go on."""
+        """Hold back all incoming client requests if `is_held` is true, or else release them."""
         self._holds = [LinkFault([CLIENTS], [self._node], is_cut=True)] if is_held else []
         self._update_all()
 
     def drop(self, links: Iterable[Any]) -> None:
-        """Close the connections that these `LinkFault`s select."""
+        """Close the connections that the given `LinkFault` tuples select."""
         selected = [LinkFault(*each) for each in links]
         for relay in list(self._relays):
             if any(self._matching(selected, relay.peer, relay.client_id)):
                 relay.drop()
 
     def relay_at(self, address: tuple[object, ...]) -> Relay | None:
-        """The connection of the client at this host and port."""
+        """Return the relay of the client connection from this (host, port), or None."""
         return self._of_clients.get(address)
 
     def client_ids(self) -> list[str]:
-        """The id of each connected client that has sent a request, since the reset if spared."""
+        """Return the client id of each open client connection that has sent a request.
+
+        A connection that a reset left open is included only if it has been used since.
+        """
         return [
             relay.client_id
             for relay in self._relays
@@ -69,12 +76,15 @@ class Network:
         ]
 
     def has_spared(self) -> bool:
-        """Whether a producer of an earlier test is still connected."""
+        """Return whether a producer connection that an earlier reset left open is still open."""
         return any(relay.was_spared and relay.has_socket for relay in self._relays)
 
     def close_clients(self, keep: Collection[str], spare_producers: bool) -> list[str]:
-        """Close the connections of all other clients, or all but those of idle producers (see
-        `left_over`); returns the ids of both.
+        """Close the connections of all clients that are not in `keep`, and return those clients'
+        ids.
+
+        With `spare_producers`, idle producers stay connected, but their ids are still returned. See
+        `left_over` for the reason.
         """
         closed = [client for client in self.client_ids() if client not in keep]
         for relay in list(self._relays):
@@ -107,7 +117,9 @@ class Network:
     def _matching(
         self, faults: list[LinkFault], peer: Peer, client_id: str | None
     ) -> tuple[list[LinkFault], list[LinkFault]]:
-        """The faults of what comes from `peer`, and of what goes there."""
+        """Return two lists: the faults for traffic from `peer`, and the faults for traffic to
+        `peer`.
+        """
         if peer == self._node:
             return [], []
         faults = [f for f in faults if peer != CLIENTS or f.client in (None, client_id)]
@@ -118,18 +130,19 @@ class Network:
 
 
 class NodeLoop(uvloop.Loop):
-    """An event loop whose connections go through `network`."""
+    """An event loop that routes a node's connections through the relays of `network`."""
 
     network: Network
 
-    async def create_server(  # type: ignore[override]  # the one form that a broker uses
+    async def create_server(  # type: ignore[override]  # The broker uses only this signature.
         self, factory: Callable[[], Any], host: str | None, port: int, **options: Any
     ) -> Any:
-        # For a host given as text uvloop imports the IDNA codec, which takes 3 ms.
+        # For a host given as a string, uvloop imports the IDNA codec, which takes 3 ms.
         hosts: Any = [host.encode()] if host else None
         return await super().create_server(factory, hosts, port, **options)
 
-    async def connect_accepted_socket(  # type: ignore[override]  # the one form that a broker uses
+    # The broker uses only this signature.
+    async def connect_accepted_socket(  # type: ignore[override]
         self, factory: Callable[[], Any], sock: Any
     ) -> Any:
         def accept() -> Any:
@@ -142,7 +155,7 @@ class NodeLoop(uvloop.Loop):
 
         return await super().connect_accepted_socket(accept, sock)
 
-    async def create_connection(  # type: ignore[override]  # the one form that a broker uses
+    async def create_connection(  # type: ignore[override]  # The broker uses only this signature.
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
     ) -> tuple[Any, Any]:
         peer = self.network.node_by_port.get(port)

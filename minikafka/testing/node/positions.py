@@ -1,8 +1,9 @@
-"""Where consumers are reading, and leading them back when a reset has replaced their log.
+"""Tracks the fetch positions of consumers, and rewinds them after a reset has replaced their log.
 
-A consumer that ignores leader epochs, such as aiokafka's, would go on at its old offset and skip
-the first records of the new log. Its first Fetch is answered OFFSET_OUT_OF_RANGE instead, and the
-ListOffsets that follows with the offset at which the reset left the log.
+A consumer that ignores leader epochs, such as aiokafka's, would continue at its old offset and skip
+the first records of the new log. To prevent that, the node answers the consumer's first Fetch with
+OFFSET_OUT_OF_RANGE. It then answers the following ListOffsets with the offset at which the restored
+log ends.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from minikafka.testing.node.call import Call, Place
 
 
 class _Reader:
-    """One connection: its fetch offsets, and the partitions whose offsets it has looked up."""
+    """The fetch offsets of one connection, and the partitions for which it has sent ListOffsets."""
 
     def __init__(self, client_id: str) -> None:
         self.client_id = client_id
@@ -30,7 +31,7 @@ class _Reader:
 
 
 class Positions:
-    """The positions of the consumers that are connected to one node."""
+    """Tracks the fetch positions of the consumers that are connected to one node."""
 
     def __init__(self, replicas: ReplicaManager) -> None:
         self._replicas = replicas
@@ -39,7 +40,9 @@ class Positions:
         self._refused: list[Rewind] = []
 
     def current(self) -> list[tuple[str, Place, int]]:
-        """(client id, partition, offset) of the last Fetch of each partition that is led here."""
+        """Return (client id, partition, offset) for each consumer's last Fetch of a partition led
+        here.
+        """
         self._forget_closed()
         return [
             (reader.client_id, place, offset)
@@ -49,14 +52,16 @@ class Positions:
         ]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
-        """The topics in `replaced` have new logs, and these consumers must be led back."""
+        """Register the consumers to rewind, and discard the positions in the `replaced` topics."""
         self._rewinds, self._refused = [Rewind(*each) for each in rewinds], []
         for reader in self._readers.values():
             reader.looked_up.clear()
             reader.offsets = {p: at for p, at in reader.offsets.items() if p[0] not in replaced}
 
     def filter(self, call: Call) -> None:
-        """Follow Fetch and ListOffsets."""
+        """Record the offsets in Fetch and ListOffsets requests, and apply pending
+        rewinds to them.
+        """
         if call.key not in (ApiKey.FETCH, ApiKey.LIST_OFFSETS):
             return
         connection = call.exchange.connection
@@ -88,12 +93,17 @@ class Positions:
             call.refuse_places(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
 
     def _is_stale(self, reader: _Reader, place: Place, offset: int) -> bool:
-        """Judge the first Fetch of a partition; it uses up one rewind of its client id."""
+        """Return whether a consumer's first Fetch of a partition uses an offset from before the
+        reset.
+
+        The check uses up one pending rewind for the consumer's client id.
+        """
         if place in reader.looked_up:
             return False
         for each in _of(self._rewinds, reader.client_id, place):
             self._rewinds.remove(each)
-            if increment(each.counter) == 1:  # else it has come back to another node
+            # Otherwise the consumer has already fetched from another node.
+            if increment(each.counter) == 1:
                 is_stale = max(each.lowest, each.offset + 1) <= offset <= each.highest
                 if is_stale:
                     self._refused.append(each)

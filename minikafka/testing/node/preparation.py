@@ -1,4 +1,4 @@
-"""Before a node starts: checking what the test has asked for, and formatting its directories."""
+"""Prepares a test node for startup by validating its options and formatting its directories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,12 @@ from minikafka.testing.ipc.topic_fields import api_title
 
 
 def check_spec(spec: NodeSpec) -> BrokerSettings:
-    """The node's settings. Raises ValueError, also for a key that a broker would only warn of."""
+    """Validate the node's settings, feature levels and API versions, and return the parsed
+    settings.
+
+    Raises ValueError for an invalid value. An unknown key raises too, although a normal broker only
+    warns about it.
+    """
     for key, meant in unknown_keys(spec.config):
         hint = f"; {meant}, perhaps?" if meant else ""
         raise ValueError(f"there is no broker setting {key}{hint}")
@@ -44,7 +49,9 @@ def _require_between(what: str, value: int, lowest: int, highest: int) -> None:
 def format_node(
     spec: NodeSpec, settings: BrokerSettings, disk: Disk, random: Random, wall_ms: int
 ) -> None:
-    """Format the directories that are new, with the features that the test has chosen."""
+    """Format the node's unformatted directories with the feature levels that the
+    test has chosen.
+    """
     levels = {**dict(BOOTSTRAP_LEVELS), **spec.features}
     records = [FeatureLevelRecord(name=name, feature_level=n) for name, n in levels.items() if n]
     first = FirstMetadata(records, None, wall_ms)

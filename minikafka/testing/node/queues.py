@@ -1,4 +1,6 @@
-"""The share partitions that a node leads, and the states that it keeps as a share coordinator."""
+"""Test kit commands for the share partitions that a node leads and the share state
+that it stores.
+"""
 
 from __future__ import annotations
 
@@ -19,38 +21,53 @@ if TYPE_CHECKING:
 
 
 class Queues:
-    """Loads nothing of share groups before the broker has. Methods raise NotReadyError while a
-    shard is loading."""
+    """The share group commands of one node.
+
+    They import the share group modules only if the broker has already done so. Methods raise
+    NotReadyError while a shard is loading.
+    """
 
     def __init__(self, services: BrokerServices) -> None:
         self._services = services
 
     def progress(self, group: str | None = None) -> dict[QueuePartition, QueueProgress]:
-        """What is stored here, of one group or of all."""
+        """Return the share partition states that this node stores, for `group` or
+        for all groups.
+        """
         found = (each for shard in self._shards() for each in shard.progress().items())
         return {key: progress for key, progress in found if group in (None, key[0])}
 
     def shift_locks(self, by_ms: int) -> None:
-        """Let all locks end so much later, or earlier. The clock's next jump ends those due."""
+        """Move the expiry of all record locks by `by_ms`, which may be negative.
+
+        Locks that become due expire at the next clock jump.
+        """
         for led in self._led():
             if (state := led.state) is not None:
                 for first, last, _ in state.held():
                     state.in_flight.change(first, last, partial(_shifted, by_ms))
 
     def require_stored(self) -> None:
-        """Raise NotReadyError while a change is on its way to a share coordinator."""
+        """Raise NotReadyError while a state change has not yet been stored by its share
+        coordinator.
+        """
         states = vars(self._services).get("share_group_states")
         if (states is not None and states.is_busy) or any(led.is_busy for led in self._led()):
             raise NotReadyError("a share group waits for its share coordinator")
 
     def unload(self) -> None:
-        """Forget all locks, as at a change of leader; the next fetch reads the stored state."""
+        """Drop all record locks, as a leader change does.
+
+        The next fetch reloads the stored state.
+        """
         self.require_stored()
         for led in self._led():
             led.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     async def restore(self, wanted: Mapping[QueuePartition, Any]) -> None:
-        """Store these `QueueProgress`es and no others, as far as they are coordinated here."""
+        """Replace the share states that this node coordinates with the `QueueProgress` tuples in
+        `wanted`.
+        """
         for shard in self._shards():
             shard.restore({key: QueueProgress(*each) for key, each in wanted.items()})
             await shard.commit()

@@ -1,4 +1,4 @@
-"""One connection with a `Link` in each direction: the simulation's, on a real event loop."""
+"""Passes a real connection through the simulation's `Link` class, with one link per direction."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from minikafka.server.dispatch.request_header import FIXED_BYTES, unpack_fixed
 from minikafka.testing.ipc.specs import CLIENTS, LinkFault, Peer
 
 _WINDOW_BYTES: Final = 4 << 20
-"""With more than this on its way, the sender has to wait."""
+"""The number of bytes in transit above which the sender is paused."""
 _END: Final = b""
 
 
 class _LoopTime:
-    """The running loop, as `Link` wants it."""
+    """Adapts the running event loop to the clock interface that `Link` expects."""
 
     @property
     def now(self) -> float:
@@ -33,7 +33,9 @@ class _LoopTime:
 
 
 class Direction:
-    """What is on its way in one direction. `_END` stands for the end of the connection."""
+    """The queue of data in transit in one direction of a connection. `_END` marks the end of the
+    stream.
+    """
 
     def __init__(self, deliver: Callable[[bytes], None]) -> None:
         self._deliver = deliver
@@ -43,11 +45,13 @@ class Direction:
         self.size_bytes = 0
 
     def set_faults(self, faults: Sequence[LinkFault]) -> None:
-        """What is on its way starts over under the new conditions."""
+        """Change the faults of this direction, and retransmit the data in transit under the new
+        faults.
+        """
         if list(faults) == list(self._faults):
             return
         if self._link is not None:
-            self._link.cuts = 1  # for good: nothing arrives by it any more
+            self._link.cuts = 1  # Cut the old link permanently, so that it delivers nothing more.
         self._faults, self._link = faults, None
         if faults:
             link = self._link = Link(_LoopTime(), "relay")
@@ -58,7 +62,7 @@ class Direction:
             self._transmit(size)
 
     def send(self, chunk: bytes) -> None:
-        """Deliver the chunk after all earlier ones: at once if there is no fault."""
+        """Queue a chunk for delivery in order. Without a fault, it is delivered immediately."""
         self._chunks.append(chunk)
         self.size_bytes += len(chunk)
         self._transmit(len(chunk))
@@ -76,11 +80,18 @@ class Direction:
 
 
 class Relay(asyncio.Protocol):
-    """The protocol of a socket, and the transport of the broker's protocol `inner`.
+    """Sits between a socket and the broker's protocol `inner`, and applies network faults to the
+    data.
 
-    `on_change` is called when it opens, when `client_id` is known, and when either end closes.
-    A connection that `only_produces` may be spared by a reset, and `is_dormant` until its next use.
-    One that `is_encrypted` must be told its client id.
+    The relay is the socket's protocol and the broker's transport. It calls `on_change` when the
+    connection opens, when the client id becomes known, and when either end closes.
+
+    Attributes:
+        only_produces: Whether the client has sent only producer requests, so that a reset may leave
+            the connection open.
+        is_dormant: Whether a reset left the connection open and it has not been used since.
+        is_encrypted: Whether the connection uses TLS. The relay cannot read the client id then, and
+            learns it from `identify`.
     """
 
     def __init__(self, inner: Any, peer: Peer, on_change: Callable[[Relay], None]) -> None:
@@ -99,13 +110,13 @@ class Relay(asyncio.Protocol):
         self._is_closing = False
 
     def identify(self, client_id: str) -> None:
-        """A request has come; the first one names the connection."""
+        """Set the connection's client id from a request, unless the id is already known."""
         if self.client_id is None:
             self.client_id = client_id
             self._on_change(self)
 
     def drop(self) -> None:
-        """Close both ends now, whatever is on its way."""
+        """Close both ends immediately and discard the data in transit."""
         self._transport.abort()
         self.has_socket = False
         self._end_inner()
@@ -172,10 +183,12 @@ class Relay(asyncio.Protocol):
         asyncio.get_running_loop().call_soon(self._feed)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """No socket, so that nothing bypasses the links by sendfile or splice."""
+        """Return transport information, but hide the socket so that sendfile or splice cannot
+        bypass faults.
+        """
         return default if name == "socket" else self._transport.get_extra_info(name, default)
 
-    # -- between them -----------------------------------------------------------------------------
+    # -- forwarding -------------------------------------------------------------------------------
 
     def _write(self, chunk: bytes) -> None:
         if chunk == _END:
@@ -208,7 +221,7 @@ class Relay(asyncio.Protocol):
         self._regulate()
 
     def _regulate(self) -> None:
-        """Pass back-pressure on, in both directions."""
+        """Propagate backpressure between the socket and the broker, in both directions."""
         if self._is_closing or self._transport.is_closing():
             return
         if self.inward.size_bytes + sum(map(len, self._unread)) > _WINDOW_BYTES:
@@ -229,12 +242,14 @@ class Relay(asyncio.Protocol):
 
 
 def _client_id(data: bytes) -> str | None:
-    """The client id in the first request of a connection; None if more must be read."""
+    """Parse the client id from a connection's first request, or return None if more
+    data is needed.
+    """
     if len(data) < 4:
         return None
     size, start = int.from_bytes(data[:4]), 4 + FIXED_BYTES
     if not FIXED_BYTES <= size < 1 << 27:
-        return ""  # not Kafka's protocol, as the broker will find
+        return ""  # This is not the Kafka protocol, and the broker will reject it.
     if len(data) < start:
         return None
     end = min(start + max(0, unpack_fixed(data, 4)[3]), 4 + size)

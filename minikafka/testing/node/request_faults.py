@@ -1,4 +1,4 @@
-"""Errors in place of responses, and responses that come late or never."""
+"""Applies request faults: error responses, delayed responses and dropped responses."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 
 class RequestFaults:
-    """The faults of one node, each with what it has to finish when it ends.
+    """The active request faults of one node, each with the responses that it is holding back.
 
-    `services` is set once they exist.
+    `services` is set once the broker has created its services.
     """
 
     def __init__(self, node: int) -> None:
@@ -29,7 +29,11 @@ class RequestFaults:
         self._faults: dict[RequestFault, dict[Call, Callable[[], None]]] = {}
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """These `RequestFault`s hold from now on."""
+        """Replace the active faults with the given `RequestFault` tuples.
+
+        Responses that an ended fault delayed are sent, and connections whose response it dropped
+        are closed.
+        """
         own = [each for each in map(RequestFault._make, faults) if each.node in (None, self._node)]
         ended = self._faults
         begun = {fault.api_key for fault in own if fault not in ended}
@@ -43,7 +47,9 @@ class RequestFaults:
                 _finish(held, call)
 
     def candidates(self, call: Call) -> list[RequestFault]:
-        """The faults for this API and client that are not used up, oldest first."""
+        """Return the faults for this request's API and client whose count is not used up, oldest
+        first.
+        """
         return [
             fault
             for fault in self._faults
@@ -53,7 +59,9 @@ class RequestFaults:
         ]
 
     def filter(self, call: Call) -> None:
-        """Apply the faults that match. An error leaves nothing for later errors to match."""
+        """Apply the matching faults to a request. Once it is rejected, later error faults do not
+        count it.
+        """
         candidates = self.candidates(call)
         if candidates and call.key == ApiKey.FETCH:
             call.leave_fetch_session()
@@ -77,7 +85,8 @@ class RequestFaults:
     def _refuse(self, fault: RequestFault, call: Call) -> None:
         code = ErrorCode(fault.error_code)
         if call.key == ApiKey.METADATA and code is not ErrorCode.REBOOTSTRAP_REQUIRED:
-            call.edits.append(partial(_fail_topics, fault))  # clients still need the brokers
+            # Clients still need the list of brokers.
+            call.edits.append(partial(_fail_topics, fault))
         elif call.key in (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE):
             from minikafka.testing.node.share_faults import refuse
 
@@ -108,7 +117,7 @@ def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
 
 
 def _takes(fault: RequestFault) -> bool:
-    """Count a match, and say whether it is one of those to be hit."""
+    """Count a matching request, and return whether the fault's `skip` and `limit` select it."""
     number = increment(fault.counter) - fault.skip
     return number > 0 and (fault.limit is None or number <= fault.limit)
 

@@ -1,4 +1,4 @@
-"""The security of a node's clients: passwords and ACLs in the metadata, and its listener's keys."""
+"""Test kit commands that change passwords, ACLs, TLS keys and token expiry on a node."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ _CENTURY_MS: Final = 100 * 365 * 86_400_000
 
 
 class SecurityMetadata:
-    """For the active controller, as the changes of `Metadata` are."""
+    """The commands that change credentials and ACLs. They work only on the active controller."""
 
     def __init__(self, metadata: Metadata) -> None:
         self._metadata = metadata
 
     async def set_scram(self, mechanism: str, passwords: Mapping[str, str]) -> int:
-        """These users have these passwords."""
+        """Store a SCRAM credential for each user in `passwords`."""
         scram, salt, records = SCRAM_BY_NAME[mechanism], random_source().randbytes(16), []
         for user, password in passwords.items():
             salted = scram.salted_password(password.encode(), salt, MIN_ITERATIONS)
@@ -41,7 +41,7 @@ class SecurityMetadata:
         return await self._metadata.commit(records)
 
     async def set_config(self, key: str, value: str) -> int:
-        """A setting that each broker has for itself."""
+        """Set a dynamic per-broker config to the same value on every broker."""
         return await self._metadata.commit(
             [
                 ConfigRecord(
@@ -52,7 +52,7 @@ class SecurityMetadata:
         )
 
     async def set_acls(self, present: Iterable[Any], absent: Iterable[Any]) -> int:
-        """These `Acl`s exist, and those do not."""
+        """Create the ACLs in `present` and delete those in `absent`, as far as necessary."""
         state = self._metadata.state()
         ids = {
             Acl(
@@ -86,8 +86,10 @@ class SecurityMetadata:
 
 
 class ClientListener:
-    """Its commands may come before the broker has started. Tokens are judged by a clock of its
-    own, since those of the clients that make them do not follow `advance`.
+    """The commands for the TLS keys and OAuth tokens of the client listener.
+
+    The commands may arrive before the broker has started. Tokens are validated against a separate
+    clock, because `advance` does not move the clocks of the clients that create them.
     """
 
     def __init__(self) -> None:
@@ -95,7 +97,9 @@ class ClientListener:
         self._services: BrokerServices | None = None
 
     def attach(self, services: BrokerServices) -> None:
-        """The broker is about to serve."""
+        """Connect to the broker's services before it starts serving, and install the
+        token clock.
+        """
         self._services = services
         for listener in services.settings.listeners:
             sasl = services.security.of_listener(listener).sasl
@@ -103,11 +107,14 @@ class ClientListener:
                 sasl.wall_clock = self._clock
 
     def expire_tokens(self, are_expired: bool) -> None:
-        """Whether every token counts as expired."""
+        """Set whether the listener treats every token as expired."""
         self._clock.offset_ms = _CENTURY_MS if are_expired else 0
 
     def read_keys(self, renewal_count: int) -> None:
-        """The key store has been replaced once more."""
+        """Reload the key store.
+
+        `renewal_count` only makes each call distinct for `Nodes.impose`.
+        """
         if (services := self._services) is None:
             return
         for listener in services.settings.listeners:

@@ -1,4 +1,4 @@
-"""Has a coordinator's shard take decisions that no request has asked for."""
+"""Lets the test kit write to a coordinator shard without a client request."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from minikafka.server.coordinators.runtime.coordinator_context import Coordinato
 
 
 class ShardWriter:
-    """Writes take effect at once; `commit` waits for the replicas. It is its own `Waiter`.
+    """Writes records to one coordinator shard, and acts as the `Waiter` for those writes.
 
-    `index` is the shard's partition.
+    Writes change the shard's state immediately, and `commit` waits until they are replicated.
+    `index` is the shard's partition index.
     """
 
     def __init__(self, context: CoordinatorContext[Any]) -> None:
@@ -24,7 +25,7 @@ class ShardWriter:
         self._write_count = 0
 
     def write(self, decide: Callable[[Decision, CurrentTime], object]) -> None:
-        """Append and replay what `decide` puts into the decision."""
+        """Call `decide`, then append and replay the records that it has added to the decision."""
 
         def operation(shard: object, decision: Decision, now: CurrentTime) -> None:
             decide(decision, now)
@@ -35,16 +36,16 @@ class ShardWriter:
         self._context.write(self, operation)
 
     async def commit(self) -> None:
-        """Wait until all writes are committed. Raises the KafkaError of one that has failed."""
+        """Wait until all writes are committed. If one fails, raise its KafkaError."""
         while self._write_count:
             self._write_count -= 1
             if (error := await self._outcomes.get()) is not None:
                 raise error
 
     def answer(self, response: Any) -> None:
-        """A write is committed."""
+        """Record that a write was committed."""
         self._outcomes.put_nowait(None)
 
     def fail(self, error: KafkaError) -> None:
-        """A write has failed."""
+        """Record that a write failed with `error`."""
         self._outcomes.put_nowait(error)

@@ -1,7 +1,7 @@
-"""Errors for ShareFetch and ShareAcknowledge, as a broker gives them.
+"""Injects errors into ShareFetch and ShareAcknowledge in the form that a real broker uses.
 
-Most concern partitions, and the request still counts in its share session. So it is served, but
-without the acknowledgements that fail, and a fetch acquires nothing.
+Most errors apply to partitions, and the request still advances its share session. The broker
+therefore processes the request, but without its acknowledgements, and a fetch acquires no records.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ _OF_THE_REQUEST: Final = (
 
 
 def refuse(call: Call, code: ErrorCode) -> None:
-    """Fail all partitions of the request, and for a fetch those of its session."""
+    """Fail all partitions of the request with `code`. For a fetch, also fail those of its share
+    session.
+    """
     if code in _OF_THE_REQUEST:
         call.refuse(code)
         return
@@ -48,7 +50,9 @@ def refuse(call: Call, code: ErrorCode) -> None:
 
 
 def end_waiting_fetches(services: BrokerServices) -> None:
-    """A fault begins: a fetch that waits already must not slip through with later records."""
+    """Complete the waiting share fetches, so that they cannot bypass a new fault and return
+    records.
+    """
     for session in list(_sessions(services).values()):
         if session.waiting is not None:
             session.waiting.give_up()

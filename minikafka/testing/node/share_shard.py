@@ -1,4 +1,4 @@
-"""Reads and sets the states in one partition of `__share_group_state`."""
+"""Reads and replaces the share partition states in one partition of `__share_group_state`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from minikafka.testing.node.shard_writer import ShardWriter
 
 
 class ShareShard(ShardWriter):
-    """A short-lived view of an active shard."""
+    """A short-lived view of an active share coordinator shard."""
 
     def __init__(
         self,
@@ -31,7 +31,7 @@ class ShareShard(ShardWriter):
         self._image = image
 
     def progress(self) -> dict[QueuePartition, QueueProgress]:
-        """Of all share partitions whose topics exist."""
+        """Return the stored progress of every share partition whose topic still exists."""
         topics = self._image.topics_by_id
         return {
             (key.group_id, topics[key.topic_id].name, key.partition): QueueProgress(
@@ -42,7 +42,7 @@ class ShareShard(ShardWriter):
         }
 
     def restore(self, wanted: Mapping[QueuePartition, QueueProgress]) -> None:
-        """Remove all states, and make those of `wanted` that belong here."""
+        """Delete all states in this shard, and write the states in `wanted` that belong to it."""
 
         def decide(decision: Decision, now: CurrentTime) -> None:
             decision.records += map(records.tombstone, self._states)
@@ -55,7 +55,10 @@ class ShareShard(ShardWriter):
 
 
 def _state(progress: QueueProgress, now: CurrentTime) -> ShareState:
-    """With the lowest epochs: its group is made anew, and a higher one would fence that."""
+    """Build a share state from saved progress, with the lowest possible epochs.
+
+    The group is recreated too, and a higher epoch would fence it.
+    """
     return ShareState(
         snapshot_epoch=0,
         state_epoch=FIRST_EPOCH,

@@ -1,4 +1,4 @@
-"""Reads and changes the transactions of one partition of `__transaction_state`."""
+"""Reads and modifies the transactions in one partition of `__transaction_state`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ from minikafka.testing.node.shard_writer import ShardWriter
 
 
 class TransactionShard(ShardWriter):
-    """A short-lived view of an active shard. `name` is always a transactional id."""
+    """A short-lived view of an active transaction coordinator shard. `name` is always a
+    transactional id.
+    """
 
     def __init__(self, context: CoordinatorContext[TransactionCoordinatorShard]) -> None:
         super().__init__(context)
@@ -22,24 +24,24 @@ class TransactionShard(ShardWriter):
         self._transactions = context.shard.state.transactions
 
     def ids(self) -> list[str]:
-        """All transactional ids."""
+        """Return all transactional ids in this shard."""
         return list(self._transactions)
 
     def open_ids(self) -> list[str]:
-        """Those with an open transaction."""
+        """Return the transactional ids that have an open transaction."""
         return list(filter(self._is_open, self._transactions))
 
     def is_ending(self) -> bool:
-        """Whether any transaction waits for its markers."""
+        """Return whether any transaction is waiting for its markers to be written."""
         return any(each.is_ending for each in self._transactions.values())
 
     def times_out_within(self, name: str, duration_ms: int) -> bool:
-        """Whether an open transaction will have timed out after so long."""
+        """Return whether `name` has an open transaction that times out within `duration_ms`."""
         found, then_ms = self._transactions[name], self._context.now().wall_ms + duration_ms
         return self._is_open(name) and found.started_ms + found.timeout_ms <= then_ms
 
     def keep_alive(self, name: str, by_ms: int) -> None:
-        """Let the next `by_ms` count neither for the transaction's timeout nor the id's expiry."""
+        """Postpone both the transaction's timeout and the transactional id's expiry by `by_ms`."""
         found = self._transactions[name]
         if self._is_open(name):
             found = found._replace(started_ms=found.started_ms + by_ms)
@@ -53,11 +55,13 @@ class TransactionShard(ShardWriter):
             self.write(decide)
 
     def abort(self, name: str) -> None:
-        """Abort an open transaction, as its timeout does."""
+        """Abort an open transaction and fence its producer, as a transaction timeout does."""
         self.write(partial(abort_and_fence, self._shard.state, name))
 
     def fence(self, name: str) -> None:
-        """Initialize the id, as a new producer does. Raises ValueError if it is unknown."""
+        """Run InitProducerId for `name`, as a new producer would. Raises ValueError for an unknown
+        id.
+        """
         if name not in self._transactions:
             raise ValueError(f"no producer has the transactional id {name!r}")
         request = InitProducerIdRequest(
@@ -66,7 +70,7 @@ class TransactionShard(ShardWriter):
         self.write(partial(self._shard.init_producer_id, request, self))
 
     def forget_all(self) -> None:
-        """Remove all transactional ids, as their expiry does."""
+        """Remove all transactional ids as if they had expired."""
         tombstones = [to_record(name, None, 0) for name in self._transactions]
         self.write(lambda decision, now: decision.records.extend(tombstones))
 

@@ -1,1 +1,1 @@
-"""Starting, signalling and calling the processes of a test cluster."""
+"""Starts the processes of a test cluster, and sends them signals and commands."""

@@ -1,8 +1,9 @@
-"""The process that nodes are forked from, and that cleans up after the test process.
+"""The process that forks the nodes and cleans up after the test process.
 
-It has the broker imported, no thread and no event loop, so forking is safe and a node starts
-without imports. When the test process ends, however it does, this one kills the nodes and removes
-their files. If it is killed too, the next one removes them.
+The fork server has the broker's code imported but runs no thread or event loop. Forking is
+therefore safe, and a node starts without importing anything. When the test process exits for any
+reason, the fork server kills the nodes and removes their files. If the fork server is killed too,
+the next one removes the files.
 """
 
 from __future__ import annotations
@@ -26,12 +27,14 @@ from minikafka.testing.node.main import run_node
 
 _PREFIX: Final = "minikafka-testing-"
 _LOCKED: Final = "locked"
-"""A file that exists once its directory is locked: if the lock is free then, the owner is dead."""
+"""A marker file that is created after its directory is locked. If the marker exists and the lock is
+free, the directory's owner has died.
+"""
 _PARENT_CHECK_S: Final = 0.25
 
 
 class ForkServer:
-    """Owns the nodes' processes and the directory with their files."""
+    """Owns the node processes and the temporary directory that contains their files."""
 
     def __init__(self, control: socket.socket, temporary: str) -> None:
         self._control = control
@@ -43,9 +46,10 @@ class ForkServer:
         open(f"{self._directory}/{_LOCKED}", "x").close()
 
     def serve(self, parent: int) -> None:
-        """Answer calls until the channel closes or the process `parent` has ended."""
+        """Serve calls until the control channel closes or the process `parent` exits."""
         unpacker = new_unpacker()
-        # Children of the test process may keep its end of the channel open.
+        # The parent's pid is polled, because children of the test process may keep the channel
+        # open.
         while os.getppid() == parent:
             if not select.select([self._control], [], [], _PARENT_CHECK_S)[0]:
                 continue
@@ -58,19 +62,21 @@ class ForkServer:
                 self._control.sendall(pack((number, None, getattr(self, command)(*arguments))))
 
     def directory(self) -> str:
-        """Where clusters keep their files."""
+        """Return the directory in which clusters keep their files."""
         return self._directory
 
     def remove(self, directory: str) -> None:
-        """Remove a cluster's files; in the test's process, `shutil` may be a fake."""
+        """Remove a cluster's files. This runs here because `shutil` may be faked in the test's
+        process.
+        """
         remove_paths((directory,))
 
     def real_time_ms(self) -> int:
-        """The time since 1970."""
+        """Return the real time in milliseconds since the epoch."""
         return WallClock().now_ms()
 
     def fork(self, *arguments: Any) -> int:
-        """Start a node on the control socket that came with the call; returns its pid."""
+        """Fork a node that uses the control socket passed with this call, and return its pid."""
         with socket.socket(fileno=self._descriptors.pop()) as control:
             pid = os.fork()
             if pid == 0:
@@ -82,12 +88,12 @@ class ForkServer:
                     traceback.print_exc()
                     raise
                 finally:
-                    os._exit(0)  # the clean-up further up the stack is the server's
+                    os._exit(0)  # Skip the cleanup handlers, which belong to the fork server.
         self._children.add(pid)
         return pid
 
     def pause(self, pid: int) -> None:
-        """Send SIGSTOP to a node, and wait until it has taken effect."""
+        """Send SIGSTOP to a node, and wait until its process has stopped."""
         os.kill(pid, signal.SIGSTOP)
         if not os.WIFSTOPPED(os.waitpid(pid, os.WUNTRACED)[1]):
             self._children.remove(pid)
@@ -98,7 +104,7 @@ class ForkServer:
             os.kill(pid, signal.SIGCONT)
 
     def kill(self, pid: int) -> None:
-        """Send SIGKILL to a node, and wait until it is gone."""
+        """Send SIGKILL to a node, and wait until its process has exited."""
         if pid in self._children:
             self._children.remove(pid)
             os.kill(pid, signal.SIGKILL)
@@ -115,7 +121,8 @@ def _remove_abandoned(temporary: str) -> None:
     for name in os.listdir(temporary):
         path = f"{temporary}/{name}"
         if name.startswith(_PREFIX) and os.path.exists(f"{path}/{_LOCKED}"):
-            with suppress(OSError):  # it is in use, or another server is removing it
+            # The directory is in use, or another fork server is removing it.
+            with suppress(OSError):
                 lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
                 try:
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -126,7 +133,7 @@ def _remove_abandoned(temporary: str) -> None:
 
 
 def main(parent: str, temporary: str) -> None:
-    """Serve the process `parent`, whose control channel is standard input."""
+    """Run the fork server for the process `parent`, with standard input as the control channel."""
     gc.freeze()
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     server = ForkServer(socket.socket(fileno=os.dup(0)), temporary)

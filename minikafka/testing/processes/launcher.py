@@ -1,4 +1,4 @@
-"""The test process's handle on a fork server."""
+"""The test process's handle on a fork server, which starts the nodes."""
 
 from __future__ import annotations
 
@@ -23,14 +23,23 @@ _PASSED_ON: Final = ("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREF
 
 
 class Launcher:
-    """Starts a fork server, without waiting for it. Any number of clusters may share one."""
+    """A helper process with the broker's code preloaded, from which clusters fork their nodes.
+
+    Pass the same launcher to several clusters as `Cluster(launcher=...)` to make them start faster,
+    and call `close` when you are done. The constructor does not wait for the helper process to
+    become ready.
+
+    Raises:
+        ClusterError: The platform is Windows, or blockbuster forbids starting a process inside an
+            event loop.
+    """
 
     @real_files()
     def __init__(self) -> None:
         if sys.platform == "win32":
             raise ClusterError("minikafka's broker needs Linux or macOS; on Windows, use WSL.")
-        # No `site` and no PYTHON… variables: the test run's coverage hooks, warning filters and
-        # -O are not meant for the broker.
+        # The fork server runs without `site` and most PYTHON… variables, because the test run's
+        # coverage hooks, warning filters and -O should not apply to the broker.
         environment = {
             name: value
             for name, value in os.environ.items()
@@ -45,7 +54,8 @@ class Launcher:
                 stdin=theirs.fileno(),
                 stdout=subprocess.DEVNULL,
                 env=environment,
-                # It must outlive a signal to the test's process group, to clean up.
+                # The fork server must survive a signal to the test's process group in order to
+                # clean up.
                 start_new_session=True,
             )
         self._socket = ours
@@ -53,7 +63,20 @@ class Launcher:
         self._lock = threading.Lock()
 
     def call(self, command: str, *arguments: object, descriptors: Sequence[int] = ()) -> Any:
-        """Call a method of `ForkServer`. Raises ClusterError."""
+        """Call a method of `ForkServer` in the helper process. This is for the test kit's internal
+        use.
+
+        Args:
+            command: The name of the method.
+            *arguments: The method's arguments, which must be serializable with msgpack.
+            descriptors: File descriptors to pass along with the call.
+
+        Returns:
+            The method's result.
+
+        Raises:
+            ClusterError: The helper process has exited or does not reply.
+        """
         with self._lock:
             try:
                 self._channel.send(command, *arguments, descriptors=descriptors)
@@ -62,8 +85,11 @@ class Launcher:
                 raise ClusterError(f"cannot reach the fork server, see stderr: {error}") from error
 
     def close(self) -> None:
-        """Return when all its nodes and files are gone."""
+        """Stop the helper process, and wait until it has killed its nodes and removed
+        their files.
+        """
         if self._process.poll() is None:
-            self._socket.shutdown(socket.SHUT_WR)  # also for forked copies of this process
+            # Unlike close, this also affects forked copies of the socket.
+            self._socket.shutdown(socket.SHUT_WR)
         self._channel.close()
         self._process.wait()

@@ -1,4 +1,4 @@
-"""The ports and settings of a test cluster's nodes."""
+"""Chooses the ports and settings of a test cluster's nodes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ HOST: Final = "127.0.0.1"
 METRICS_PORT: Final = "minikafka.metrics.port"
 
 _DEFAULTS: Final = {
-    # A paused or cut-off node is noticed in seconds, and a busy machine is not mistaken for one.
+    # These values detect a paused or isolated node within seconds, without false alarms on a busy
+    # machine.
     "broker.heartbeat.interval.ms": "500",
     "broker.session.timeout.ms": "3000",
     "replica.lag.time.max.ms": "5000",
@@ -28,7 +29,7 @@ _DEFAULTS: Final = {
     "group.min.session.timeout.ms": "100",
     "log.segment.delete.delay.ms": "0",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
-    # These logs last as long as the cluster, and only sealed segments are compacted.
+    # These logs live as long as the cluster, and only closed segments can be compacted.
     "offsets.topic.segment.bytes": str(1 << 20),
     "transaction.state.log.segment.bytes": str(1 << 20),
     "share.coordinator.state.topic.segment.bytes": str(1 << 20),
@@ -36,7 +37,7 @@ _DEFAULTS: Final = {
 
 
 class Ports(NamedTuple):
-    """Where clients, other brokers and the quorum reach a node."""
+    """The ports on which a node accepts clients, other brokers and controller traffic."""
 
     client: int
     internal: int
@@ -46,12 +47,17 @@ class Ports(NamedTuple):
 def reserve_ports(
     nodes: Mapping[int, Mapping[str, str]], first_port: int, until: ExitStack
 ) -> tuple[dict[int, Ports], dict[int, int]]:
-    """Ports by node id: those for clients from `first_port` on, or any for 0. Then the ports of
-    metrics, for the nodes whose settings ask for one; those that name the same get them in a row.
-    ClusterError.
+    """Reserve the ports of all nodes, and return the listener ports and the metrics ports by node
+    id.
 
-    Linux lets a node listen on a port that is also bound here. So nobody else is given the port,
-    even while the node is down, and connections are refused then. Elsewhere it must be released.
+    Client ports are consecutive from `first_port`, or arbitrary if it is 0. A node gets a metrics
+    port only if its settings request one. Nodes that request the same metrics port get consecutive
+    ports. Raises ClusterError if a port is unavailable.
+
+    On Linux, a node can listen on a port that this process has also bound. The ports therefore stay
+    bound until `until` is closed, so no other program can take one while its node is down, and
+    connections to it are refused. On other systems the ports are released before this function
+    returns.
     """
     with ExitStack() as held:
 
@@ -83,7 +89,9 @@ def node_config(
     options: ClusterOptions,
     keys: Keys | None,
 ) -> dict[str, str]:
-    """All settings of one node. Raises ValueError for a given one that the kit must choose."""
+    """Return all settings of one node. Raises ValueError if the test sets a key that the kit
+    manages.
+    """
     own, voters = ports[node], list(ports)[: voter_count(len(ports))]
     given = dict(options.configs[node])
     listener = "PLAINTEXT" if keys is None else keys.options.protocol

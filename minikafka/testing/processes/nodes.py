@@ -1,4 +1,4 @@
-"""The processes of a cluster as the test process sees them: starting, signalling, calling."""
+"""Controls a cluster's node processes from the test process: starts, signals and calls them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from minikafka.testing.timing import retry
 
 
 class ClusterView(NamedTuple):
-    """The newest metadata that any node has; `brokers` are the unfenced ones."""
+    """The newest metadata that any node has. `brokers` lists the ids of the unfenced brokers."""
 
     offset: int
     brokers: tuple[int, ...]
@@ -25,13 +25,13 @@ class ClusterView(NamedTuple):
     topics: dict[str, list[PartitionInfo]]
 
     def partitions(self, topic: str) -> list[PartitionInfo]:
-        """Raises ValueError if there is no such topic."""
+        """Return the partitions of a topic. Raises ValueError if the topic does not exist."""
         if topic not in self.topics:
             raise ValueError(f"there is no topic {topic!r}; there are {sorted(self.topics)}")
         return self.topics[topic]
 
     def out_of_sync(self) -> list[str]:
-        """The topics with a partition that has no leader or is under-replicated."""
+        """Return the topics that have a leaderless or under-replicated partition."""
         return [
             topic
             for topic, partitions in self.topics.items()
@@ -39,7 +39,10 @@ class ClusterView(NamedTuple):
         ]
 
     def leader(self, topic: str, partition: int) -> int:
-        """Raises ValueError if there is no such partition, NotReadyError if it has no leader."""
+        """Return the node id of a partition's leader.
+
+        Raises ValueError if the partition does not exist, and NotReadyError if it has no leader.
+        """
         partitions = self.partitions(topic)
         if partition not in range(len(partitions)):
             raise ValueError(f"topic {topic!r} has no partition {partition!r}")
@@ -49,9 +52,9 @@ class ClusterView(NamedTuple):
 
 
 class Nodes:
-    """Owns the processes and their control channels. Any thread may call.
+    """Owns the node processes of a cluster and their control channels. The methods are thread-safe.
 
-    Commands are named `part.method`, see `node.agent`.
+    Commands have the form `part.method`, and `node.agent` dispatches them.
     """
 
     def __init__(self, launcher: Launcher, specs: Mapping[int, NodeSpec], events: EventLog) -> None:
@@ -69,11 +72,11 @@ class Nodes:
 
     @property
     def running(self) -> list[int]:
-        """The nodes that are neither known to be down nor paused."""
+        """The ids of the nodes that are neither paused nor known to be down."""
         return [node for node in self.ids if node in self.pids and node not in self.paused]
 
     def require(self, node: object) -> int:
-        """`node`, if it is one. Raises ValueError."""
+        """Return `node` if it is the id of a node in this cluster, or else raise ValueError."""
         if not isinstance(node, int) or node not in self.ids:
             raise ValueError(f"there is no node {node!r}; there are {list(self.ids)}")
         return node
@@ -81,7 +84,9 @@ class Nodes:
     # -- processes --------------------------------------------------------------------------------
 
     def start(self, node: int) -> None:
-        """Start the node unless it runs; does not wait."""
+        """Start the node's process unless it already has one. This does not wait for the broker to
+        be ready.
+        """
         with self._lock:
             if node not in self.pids and not self._is_closed:
                 ours, theirs = socket.socketpair()
@@ -92,7 +97,7 @@ class Nodes:
                     )
 
     def kill(self, node: int) -> None:
-        """Return when the node's process is gone."""
+        """Kill the node's process and wait until it has exited."""
         with self._lock:
             if node in self.pids:
                 self.paused.discard(node)
@@ -102,14 +107,14 @@ class Nodes:
                     self._channels.pop(node).close()
 
     def pause(self, node: int) -> None:
-        """Freeze the node's process."""
+        """Freeze the node's process with SIGSTOP."""
         with self._lock:
             if node in self.running:
                 self.paused.add(node)
                 self._launcher.call("pause", self.pids[node])
 
     def resume(self, node: int) -> None:
-        """Let a paused node go on, under the conditions that hold by now."""
+        """Resume a paused node, and resend the commands that were registered with `impose`."""
         with self._lock:
             if node in self.paused:
                 self.paused.remove(node)
@@ -118,31 +123,40 @@ class Nodes:
                     self._call_each([node], command, arguments)
 
     def close(self) -> None:
-        """Kill all nodes for good."""
+        """Kill all nodes and prevent them from being started again."""
         self._is_closed = True
         for node in self.ids:
-            with suppress(ClusterError):  # without a fork server a node ends with its channel
+            # If the fork server has died, a node exits when its channel closes.
+            with suppress(ClusterError):
                 self.kill(node)
 
     # -- calls ------------------------------------------------------------------------------------
 
     def call(self, node: int, command: str, *arguments: object) -> Any:
-        """The node's result. Raises its error, or NotReadyError if it does not run."""
+        """Run a command on one node and return its result, or raise its error.
+
+        Raises NotReadyError if the node is paused or down.
+        """
         results = self._call_each([node], command, arguments)
         if not results:
             raise NotReadyError(f"node {node} is {'paused' if node in self.paused else 'down'}")
         return results[node]
 
     def call_all(self, command: str, *arguments: object) -> dict[int, Any]:
-        """The results of all running nodes, which work at the same time; waits for them."""
+        """Run a command on all running nodes in parallel, and return the results by node id.
+
+        The command is retried while a node raises NotReadyError.
+        """
         return retry(lambda: self._call_each(self.ids, command, arguments))
 
     def call_controller(self, command: str, *arguments: object) -> Any:
-        """The result of the active controller; waits for one."""
+        """Run a command on the active controller and return its result. Wait for an election if
+        necessary.
+        """
         return retry(lambda: self.call(self.controller(), command, *arguments))
 
     def impose(self, command: str, *arguments: object) -> None:
-        """Set a condition on all nodes, including those that start or resume later."""
+        """Run a state-setting command on all nodes, including nodes that start or resume later."""
         with self._lock:
             if self._conditions.get(command) != arguments:
                 self._conditions[command] = arguments
@@ -156,7 +170,8 @@ class Nodes:
                 raise ClusterError("the cluster is closed")
             called = [node for node in nodes if node in self.running]
             for node in called:
-                with suppress(ConnectionError):  # noticed when its reply is missing
+                # The failure is detected when the reply is missing.
+                with suppress(ConnectionError):
                     self._channels[node].send(command, *arguments)
             results = {}
             for node in called:
@@ -171,11 +186,16 @@ class Nodes:
     # -- the cluster as a whole -------------------------------------------------------------------
 
     def real_time_ms(self) -> int:
-        """The time since 1970, from a process in which no test has frozen it."""
+        """Return the real time in milliseconds from the fork server, whose clock a test cannot
+        freeze.
+        """
         return int(self._launcher.call("real_time_ms"))
 
     def view(self) -> ClusterView:
-        """The metadata. Raises NotReadyError if no node serves."""
+        """Return the newest metadata that any node has.
+
+        Raises NotReadyError if no node is serving.
+        """
         views = [view for view in self.call_all("agent.view").values() if view is not None]
         if not views:
             raise NotReadyError("no node is running")
@@ -184,14 +204,14 @@ class Nodes:
         return ClusterView(offset, brokers, ids, described)
 
     def controller(self) -> int:
-        """The active controller. Raises NotReadyError."""
+        """Return the node id of the active controller. Raises NotReadyError if there is none."""
         epochs = self.call_all("agent.controller_epoch")
         if max(epochs.values(), default=-1) < 0:
             raise NotReadyError("there is no active controller")
         return max(epochs, key=epochs.__getitem__)
 
     def spread(self, offset: int) -> None:
-        """Wait until the nodes have applied the metadata up to `offset`, unless they are fenced."""
+        """Wait until all running, unfenced nodes have applied the metadata up to `offset`."""
 
         def attempt() -> None:
             behind = [n for n, done in self.call_all("agent.apply", offset).items() if not done]
@@ -201,13 +221,19 @@ class Nodes:
         retry(attempt)
 
     def wait_until_serving(self, node: int) -> None:
-        """Raises ValueError for wrong settings, ClusterError if the node does not come up."""
+        """Wait until a node serves requests.
+
+        Raises ValueError if its settings are invalid, and ClusterError if it fails to start.
+        """
         if not retry(lambda: self._call_each([node], "agent.wait_until_serving", ())):
             said = [each.text for each in self.events.read() if each.node == node]
             raise ClusterError(f"node {node} has ended: {said[-1] if said else 'see stderr'}")
 
     def settle(self, topics: Collection[str] | None = None) -> ClusterView:
-        """Wait until all nodes serve, and these topics or all are in sync. Raises ClusterError."""
+        """Wait until all nodes serve requests and `topics` (by default all topics) are in sync.
+
+        Return the metadata at that point. Raises ClusterError on timeout.
+        """
 
         def attempt() -> ClusterView:
             view = self.view()

@@ -1,4 +1,6 @@
-"""What a test asks of a cluster, checked and in one spelling: equal options make equal clusters."""
+"""Validates and normalizes the arguments of `Cluster`, so that equivalent arguments
+compare equal.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,8 @@ from minikafka.testing.names import api_named
 from minikafka.testing.security.options import SecurityOptions
 
 Topics = Iterable[str] | Mapping[str, int | Mapping[str, Any]]
-"""Names; or by name the number of partitions, or the keywords of `Cluster.create_topic`."""
+"""Topic names, or a dict from name to a partition count or to keyword arguments of `create_topic`.
+"""
 
 _BROKERS_MAX: Final = 32
 _NODE_ID_MAX: Final = 2**31 - 1
@@ -19,7 +22,9 @@ _TOPIC_KEYWORDS: Final = ("partitions", "replication_factor", "config")
 
 
 class ClusterOptions(NamedTuple):
-    """`configs` has the settings that the test gives to each node, by ascending node id."""
+    """The normalized arguments of a `Cluster`. `configs` maps node ids, in ascending order, to
+    settings.
+    """
 
     configs: Mapping[int, Mapping[str, str]]
     features: Mapping[str, int]
@@ -37,7 +42,10 @@ def node_configs(
     config: Mapping[str, object] | None,
     broker_config: Mapping[int, Mapping[str, object]] | None,
 ) -> dict[int, dict[str, str]]:
-    """The given settings by node id. `node.id` in `config` is the first id. Raises ValueError."""
+    """Merge `config` and `broker_config` into the settings of each node, by node id.
+
+    A `node.id` in `config` sets the id of the first node. Raises ValueError for invalid arguments.
+    """
     if type(brokers) is not int or not 1 <= brokers <= _BROKERS_MAX:
         raise ValueError(f"brokers must be from 1 to {_BROKERS_MAX}, not {brokers!r}")
     shared, own = as_properties(config), broker_config or {}
@@ -66,7 +74,11 @@ def _first_id(argument: int | None, settings: list[str]) -> int:
 
 
 def topic_arguments(topics: Topics | None) -> dict[str, dict[str, Any]]:
-    """The keywords of `Cluster.create_topic` by name. Raises ValueError."""
+    """Convert the `topics` argument to a dict from topic name to keyword arguments of
+    `create_topic`.
+
+    Raises ValueError for an invalid entry.
+    """
     if not isinstance(topics, Mapping):
         return {name: {} for name in ([topics] if isinstance(topics, str) else topics or ())}
     found = {}
@@ -82,19 +94,23 @@ def topic_arguments(topics: Topics | None) -> dict[str, dict[str, Any]]:
 
 
 def versions_by_key(api_versions: Mapping[str, int | None] | None) -> dict[int, int | None]:
-    """The same by API key. Raises ValueError."""
+    """Replace the API names in `api_versions` with numeric keys. Raises ValueError for an unknown
+    API.
+    """
     return {api_named(api).value: last for api, last in (api_versions or {}).items()}
 
 
 def require_host(host: str) -> str:
-    """`host`, if it is a name or an IPv4 address. Raises ValueError."""
+    """Return `host` if it is a host name or an IPv4 address, or else raise ValueError."""
     if not host or ":" in host or parse_host_and_port(f"{host}:0") is None:
         raise ValueError(f"advertised_host wants a host without port or scheme, not {host!r}")
     return host
 
 
 def as_properties(config: Mapping[str, object] | None) -> dict[str, str]:
-    """Python's values as Kafka's properties spell them."""
+    """Convert the Python values of a config to the strings that a Kafka properties file would
+    contain.
+    """
     return {key: _as_text(value) for key, value in dict(config or {}).items()}
 
 

@@ -1,1 +1,1 @@
-"""What the pytest plugin does for a run: its options, its pool of clusters, its reports."""
+"""The parts of the pytest plugin that load lazily: option parsing, the cluster pool and reports."""

@@ -1,4 +1,6 @@
-"""Which cluster a test gets: the run's, changed by `kafka_cluster` and by `kafka` markers."""
+"""Chooses a test's cluster from the run's options, the `kafka_cluster` fixture and
+`kafka` markers.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from minikafka.testing.processes.options import node_configs, topic_arguments
 from minikafka.testing.pytest_run.pool import ClusterPool
 
 Arguments = Mapping[str, Any]
-"""Keywords of `Cluster`."""
+"""Keyword arguments for `Cluster`."""
 
 _KEYWORDS: Final = tuple(key for key in inspect.signature(Cluster).parameters if key != "launcher")
 _ADVICE: Final = (
@@ -23,7 +25,11 @@ _ADVICE: Final = (
 
 
 def chosen_arguments(run: Arguments, node: Any, *, brokers_min: int = 1) -> Arguments:
-    """The cluster of a test, class or module; `run` itself if it asks for no other. ValueError."""
+    """Return the `Cluster` arguments for a test, class or module.
+
+    The result is the `run` object itself if the markers do not require a different cluster. Raises
+    ValueError for an invalid marker.
+    """
     own: Arguments = {"brokers": brokers_min} if brokers_min > run.get("brokers", 1) else {}
     for keywords in _markers(node):
         own = _merged(own, keywords)
@@ -32,7 +38,8 @@ def chosen_arguments(run: Arguments, node: Any, *, brokers_min: int = 1) -> Argu
     inherited = _without_addresses(run)
     wanted = _merged(inherited, own)
     ids = node_configs(wanted.get("brokers", 1), wanted.get("first_node_id"), wanted["config"], {})
-    # The run's settings for nodes that this cluster lacks are no mistake of the test.
+    # The run may have settings for nodes that this cluster lacks, which is not an error in the
+    # test.
     for absent in inherited["broker_config"].keys() - ids.keys() - {*own.get("broker_config", ())}:
         del wanted["broker_config"][absent]
     is_same = Cluster(**wanted).options in (Cluster(**run).options, Cluster(**inherited).options)
@@ -40,7 +47,10 @@ def chosen_arguments(run: Arguments, node: Any, *, brokers_min: int = 1) -> Argu
 
 
 def _markers(node: Any) -> Iterator[Arguments]:
-    """The keywords of our markers, the outermost first. A project may have a `kafka` of its own."""
+    """Yield the keyword arguments of the `kafka` markers on a node, outermost first.
+
+    If the project declares its own `kafka` marker, uses that have none of our keywords are skipped.
+    """
     declared = [line.split(":")[0].split("(")[0].strip() for line in node.config.getini("markers")]
     for marker in reversed(list(node.iter_markers("kafka"))):
         unknown = sorted(marker.kwargs.keys() - _KEYWORDS)
@@ -55,7 +65,9 @@ def _markers(node: Any) -> Iterator[Arguments]:
 
 
 def _merged(outer: Arguments, inner: Arguments) -> dict[str, Any]:
-    """Dicts are merged at every depth; otherwise the inner value wins."""
+    """Merge two sets of arguments. Dicts are merged recursively, and otherwise `inner` takes
+    precedence.
+    """
     if "topics" in inner:
         inner = {**inner, "topics": topic_arguments(inner["topics"])}
     return _deeply_merged(outer, inner)
@@ -70,7 +82,9 @@ def _deeply_merged(outer: Mapping[Any, Any], inner: Mapping[Any, Any]) -> dict[A
 
 
 def _without_addresses(run: Arguments) -> dict[str, Any]:
-    """What a second cluster can have of the run's arguments."""
+    """Return the run's arguments without the fixed port and advertised listeners, for a second
+    cluster.
+    """
 
     def cleared(config: Mapping[str, str]) -> dict[str, str]:
         return {key: value for key, value in config.items() if key != "advertised.listeners"}
@@ -80,21 +94,30 @@ def _without_addresses(run: Arguments) -> dict[str, Any]:
 
 
 class SessionCheck:
-    """Speaks up when a test and its wider fixtures are on different clusters."""
+    """A pytest plugin that reports when a test and its wider-scoped fixtures use different
+    clusters.
+    """
 
     def __init__(self, pool: ClusterPool) -> None:
         self._pool = pool
-        # By module or class, its fixtures that have asked for `kafka_session`.
+        # For each module or class, the names of its fixtures that requested `kafka_session`.
         self._users: dict[object, set[str]] = {}
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any], request: Any) -> None:
-        """`request.node` is what the fixture lasts for."""
+        """Record a wider-scoped fixture that uses `kafka_session`, under the module or class of its
+        scope.
+        """
         if fixturedef.scope != "function" and "kafka_session" in fixturedef.argnames:
             self._users.setdefault(request.node, set()).add(fixturedef.argname)
 
     def require_one_cluster(self, item: pytest.Item) -> None:
-        """A marker on a module or class seems to hold for its fixtures too, but cannot."""
+        """Fail the test if its module or class has both a `kafka` marker and a `kafka_session`
+        fixture.
+
+        Users would expect the marker to apply to that fixture, but `kafka_session` is always the
+        run's cluster.
+        """
         if self._pool.leased in (None, self._pool.shared):
             return
         run = self._pool.run.cluster
@@ -109,7 +132,10 @@ class SessionCheck:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Two clusters may be intended, so only a failure mentions them."""
+        """Add a note to a failed test that used two clusters.
+
+        Passing tests may do so on purpose.
+        """
         report = (yield).get_result()
         is_apart = self._pool.leased not in (None, self._pool.shared)
         has_failed = report.failed and report.when == "call"

@@ -1,4 +1,4 @@
-"""A run whose tests reach the cluster as they would a container: by environment or fixed port."""
+"""Supports runs whose tests find the cluster through an environment variable or a fixed port."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from minikafka.testing.pytest_run.pool import ClusterPool
 
 
 class ConfiguredRun:
-    """Starts the run's cluster and points the environment to it. Raises pytest.UsageError.
+    """A pytest plugin that starts the run's cluster and puts its address into the environment.
 
-    With xdist a fixed port belongs to the main process, which outlives the workers.
+    With xdist, a fixed port belongs to the cluster of the main process, which outlives the workers.
+    The constructor raises pytest.UsageError if the cluster cannot start.
     """
 
     def __init__(self, config: pytest.Config, pool: ClusterPool) -> None:
@@ -30,25 +31,29 @@ class ConfiguredRun:
         config.add_cleanup(pool.export(self._cluster).undo)
 
     def pytest_report_header(self) -> str:
-        """Where the cluster is."""
+        """Show the cluster's address and the variables that contain it in pytest's header."""
         names = ", ".join(self._pool.run.env)
         return f"minikafka: {self._cluster.bootstrap}" + (f" ({names})" if names else "")
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self) -> None:
-        """Any test may use the cluster, whatever fixtures it has."""
+        """Clear the event log before every test, because any test may use the cluster without a
+        fixture.
+        """
         if self._pool.shared is not self._cluster:
             pytest.exit("minikafka: the run's cluster is lost, since its reset has failed", 1)
         self._cluster.event_log.clear()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
-        """What a test without our fixtures has done stays."""
+        """Keep the changes of a test that used no kafka fixture, by discarding the baseline
+        snapshot.
+        """
         if self._pool.leased is not self._cluster:
             self._pool.forget_baseline()
 
     def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
-        """Say that the port does not lead to a worker's own cluster."""
+        """Point out that xdist workers shared the cluster on the fixed port."""
         if self._port and config.pluginmanager.has_plugin("dsession"):
             terminalreporter.line(
                 f"minikafka: the workers shared the cluster on port {self._port}; "
@@ -57,7 +62,10 @@ class ConfiguredRun:
 
 
 def _is_xdist_worker() -> bool:
-    """`config.workerinput` is not there yet, and a pytest that a worker's test starts inherits the
-    variable. xdist starts workers with `python -c`.
+    """Return whether this process is an xdist worker.
+
+    `config.workerinput` is not set yet, and a nested pytest run inherits the environment variable.
+    The function therefore also checks that the process was started with `python -c`, as xdist's
+    workers are.
     """
     return "PYTEST_XDIST_WORKER" in os.environ and sys.argv[0] == "-c"

@@ -1,4 +1,4 @@
-"""What the report of a failing test says about the clusters of its process."""
+"""Builds the sections with cluster events for the report of a failed test."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ if TYPE_CHECKING:
 def sections(
     error: BaseException | None, own: Cluster | None, since_s: float, left_open: Mapping[str, str]
 ) -> Iterator[tuple[str, str]]:
-    """Titles and texts: the events of the test's `own` cluster, of those whose `with` block the
-    error has left, and of any other in which something has happened since the test began.
+    """Yield a (title, text) report section for each cluster that is relevant to a failure.
 
-    `left_open` has by client id the test that has left it connected.
+    The relevant clusters are the test's `own` cluster, any other running cluster with events since
+    `since_s`, and those whose `with` block was exited by `error`. `left_open` maps a client id to
+    the test that left that client connected.
     """
     for log, (cluster, bootstrap) in list(RUNNING.items()):
         if cluster is own:

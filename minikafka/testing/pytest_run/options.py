@@ -1,4 +1,4 @@
-"""The text of pytest's ini options and flags, as the arguments of `Cluster`."""
+"""Parses pytest's `minikafka_*` ini options and flags into arguments for `Cluster`."""
 
 from __future__ import annotations
 
@@ -11,18 +11,24 @@ _PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 
 
 class RunOptions(NamedTuple):
-    """The arguments of the run's `Cluster`, and by environment variable its value's template."""
+    """The `Cluster` arguments of the run, and the value template of each environment variable to
+    set.
+    """
 
     cluster: Mapping[str, Any]
     env: Mapping[str, str]
 
     @property
     def needs_no_fixture(self) -> bool:
-        """Whether tests can reach the cluster without asking for it."""
+        """Whether tests can reach the cluster without a fixture, through a variable or a fixed
+        port.
+        """
         return bool(self.env or self.cluster.get("port"))
 
     def variables(self, bootstrap: str) -> dict[str, str]:
-        """The environment that leads to the cluster at `bootstrap`."""
+        """Return the environment variables with their templates filled in for the cluster at
+        `bootstrap`.
+        """
         host, port = bootstrap.split(",")[0].split(":")
         parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port), strict=True))
         return {
@@ -32,7 +38,10 @@ class RunOptions(NamedTuple):
 
 
 def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
-    """`given` has the lines of each option, without its prefix; a later line wins. ValueError."""
+    """Parse the lines of each option. The keys of `given` are option names without `minikafka_`.
+
+    A later line overrides an earlier one. Raises ValueError for an invalid line.
+    """
     values = {}
     for name, lines in given.items():
         try:

@@ -1,4 +1,4 @@
-"""The clusters of one pytest process, and the hooks that are needed once there are any."""
+"""The pool of clusters in one pytest process, with the hooks that manage them between tests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _CLUSTERS_MAX: Final = 4
 
 
 class ClusterPool:
-    """Keeps the most recently used clusters running, one for each set of options."""
+    """Keeps the most recently used clusters running, one for each distinct set of options."""
 
     def __init__(self, launcher: Launcher, run: RunOptions) -> None:
         self.run = run
@@ -30,18 +30,21 @@ class ClusterPool:
         self._left_open: list[str] = []
         self.left_open_by: dict[str, str] = {}
         self.topic_numbers = count(1)
-        # The cluster of `kafka_session`, with the state and the clients that wider fixtures left.
+        # The cluster of `kafka_session`, and the state and clients that wider-scoped fixtures left
+        # in it.
         self.shared: Cluster | None = None
         self._baseline: tuple[Snapshot, list[str]] | None = None
 
     def share(self) -> Cluster:
-        """The run's cluster, which from now on runs to the end of the session."""
+        """Return the run's cluster, and keep it running until the pytest session ends."""
         self.shared = self._cluster(self.run.cluster)
         return self.shared
 
     @contextmanager
     def lease(self, arguments: Mapping[str, Any]) -> Iterator[Cluster]:
-        """A cluster for one test; afterwards it is reset, or discarded if that fails."""
+        """Lend a cluster to one test. Afterwards, reset the cluster, or discard it if the reset
+        fails.
+        """
         cluster = self._cluster(arguments)
         if cluster is self.shared and self._baseline is None:
             self._baseline = cluster.snapshot(), cluster.clients()
@@ -63,26 +66,30 @@ class ClusterPool:
             raise
 
     def export(self, cluster: Cluster) -> pytest.MonkeyPatch:
-        """Point the run's environment variables to a cluster, until the result is undone."""
+        """Set the run's environment variables to a cluster's address. Call `undo` on the result to
+        revert.
+        """
         environment = pytest.MonkeyPatch()
         for name, value in self.run.variables(cluster.bootstrap).items():
             environment.setenv(name, value)
         return environment
 
     def cluster_of(self, item: pytest.Item) -> Cluster | None:
-        """The cluster that the running test was given, by a fixture or by the environment."""
+        """Return the cluster that the running test received through a fixture or the environment,
+        or None.
+        """
         names = getattr(item, "fixturenames", ())
         is_on_shared = self.run.needs_no_fixture or "kafka_session" in names
         return self.leased or (self.shared if is_on_shared else None)
 
     def forget_baseline(self) -> None:
-        """The next test on the shared cluster begins with the state that it finds."""
+        """Discard the shared cluster's baseline snapshot, so that the next test takes a new one."""
         baseline, self._baseline = self._baseline, None
-        if baseline is not None and self.leased is not self.shared:  # else it is still needed
+        # A running test still needs the snapshot's files.
+        if baseline is not None and self.leased is not self.shared:
             shutil.rmtree(baseline[0].directory, ignore_errors=True)
 
     def close(self) -> None:
-        """Close all clusters."""
         for cluster in list(self._clusters):
             self._discard(cluster)
 
@@ -111,7 +118,9 @@ class ClusterPool:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> None:
-        """A fixture of a wider scope may change the state that tests begin with."""
+        """Discard the baseline when a wider-scoped fixture runs, because the fixture may change the
+        cluster.
+        """
         if fixturedef.scope != "function":
             self.forget_baseline()
 
@@ -119,15 +128,18 @@ class ClusterPool:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Note the clients that the test has left open."""
+        """Record in the test's report which clients the test left connected."""
         report = (yield).get_result()
-        if self._left_open:  # on the report, which xdist carries to the terminal
+        if self._left_open:  # xdist forwards attributes of the report to the main process.
             self.left_open_by = dict.fromkeys(self._left_open, item.nodeid) | self.left_open_by
             report.kafka_clients_left_open, self._left_open = self._left_open, []
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
-        """End the faults before fixtures close their clients, which would wait for the brokers."""
+        """End all faults before the fixtures close their clients, which would otherwise wait for
+        the brokers.
+        """
         if self.leased is not None:
-            with suppress(ClusterError):  # the reset reports it; fixtures must be torn down
+            # The reset will report the error, and the fixtures must still be torn down.
+            with suppress(ClusterError):
                 self.leased.faults.end_all()

@@ -1,4 +1,4 @@
-"""A test cluster with TLS, logins and rights: `Cluster(security=…)`.
+"""TLS, authentication and ACLs for a test cluster, enabled with `Cluster(security=…)`.
 
-Only the clients' listener is secured. The nodes reach each other in plain text, as a super user.
+Only the client listener is secured. The nodes connect to each other in plaintext, as a super user.
 """

@@ -1,4 +1,4 @@
-"""Who gets in and what each may do: the cluster's options, as its faults have changed them."""
+"""Applies a test cluster's passwords, certificates and ACLs, and the faults that change them."""
 
 from __future__ import annotations
 
@@ -14,12 +14,15 @@ if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
 
 Change = tuple[Callable[[], None], Undo]
-"""What begins a fault, and what ends it."""
+"""The function that starts a security fault, and the `Undo` that ends it."""
 
 
 class Access:
-    """Owns the changes in effect. The state of what one concerns is derived from all of them, so
-    they may overlap and end in any order. Methods raise ValueError for what the cluster lacks.
+    """Tracks the active security faults of a cluster.
+
+    Each password, ACL and certificate is recomputed from all active faults, so faults can overlap
+    and end in any order. Methods raise ValueError if the cluster does not use the security feature
+    in question.
     """
 
     def __init__(self, nodes: Nodes, keys: Keys | None) -> None:
@@ -32,7 +35,7 @@ class Access:
         self._renewal_count = 0
 
     def set_up(self) -> None:
-        """Put the passwords of SCRAM and the ACLs into the metadata of a new cluster."""
+        """Write the SCRAM credentials and the ACLs to the metadata of a new cluster."""
         if self._keys is not None:
             options = self._keys.options
             if options.kind.startswith("scram"):
@@ -41,7 +44,7 @@ class Access:
                 self._commit("security.set_acls", sorted(options.acls), ())
 
     def changed_password(self, user: str, password: str) -> Change:
-        """From the next login on."""
+        """Prepare a fault that changes a user's password for subsequent authentications."""
         options = self._options("passwords", "plain", "scram-sha-256", "scram-sha-512")
 
         def apply() -> None:
@@ -56,7 +59,9 @@ class Access:
         return _change(self._passwords, entry, apply)
 
     def revoked(self, user: str, rights: Iterable[str]) -> Change:
-        """Some of the user's rights, or all if none is named."""
+        """Prepare a fault that removes the given permissions from a user, or all if `rights` is
+        empty.
+        """
         options = self._keys and self._keys.options
         if not options or options.acls is None:
             raise ValueError("this cluster has no rights: see the argument `security`")
@@ -72,7 +77,9 @@ class Access:
         return _change(self._revoked, acls, apply)
 
     def expired_certificate(self, user: str | None) -> Change:
-        """The brokers', or the one in a user's file."""
+        """Prepare a fault that expires a user's certificate, or the brokers' certificate if `user`
+        is None.
+        """
         keys = self._keys
         if keys is None or not keys.options.has_tls:
             raise ValueError("this cluster has no certificates: see the argument `security`")
@@ -87,7 +94,7 @@ class Access:
         return _change(self._expired, user, apply)
 
     def expired_tokens(self) -> Change:
-        """Whichever is shown."""
+        """Prepare a fault that makes the brokers reject every OAuth token as expired."""
         self._options("tokens", "oauthbearer")
 
         def apply() -> None:

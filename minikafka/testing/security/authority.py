@@ -1,4 +1,4 @@
-"""A certificate authority that lasts as long as its cluster. Needs the extra `security`."""
+"""A throwaway certificate authority for one test cluster. It requires the `security` extra."""
 
 from __future__ import annotations
 
@@ -19,9 +19,10 @@ _NAME: Final = "minikafka test authority"
 
 
 class Authority:
-    """Owns its key, which is never written. `certificate` is its own, in PEM.
+    """A certificate authority whose private key exists only in memory.
 
-    Certificates have the extensions that Python 3.13's strict verification asks for.
+    `certificate` is the authority's own certificate in PEM format. All certificates have the
+    extensions that Python 3.13's strict verification requires.
     """
 
     def __init__(self) -> None:
@@ -30,11 +31,15 @@ class Authority:
         self.certificate = self._signed(
             self._builder(_NAME, self._key, is_expired=False)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(usage, critical=True)  # to sign certificates and revocation lists
+            # The key may sign certificates and revocation lists.
+            .add_extension(usage, critical=True)
         )
 
     def issue(self, name: str, hosts: Iterable[str] = (), *, is_expired: bool = False) -> bytes:
-        """A new key with its certificate, in PEM: a server's if it has `hosts`, else a client's."""
+        """Create a private key and its certificate, and return both in PEM format.
+
+        The certificate is for a server if `hosts` is not empty, and for a client otherwise.
+        """
         key = ec.generate_private_key(ec.SECP256R1())
         names = [each for host in dict.fromkeys(hosts) for each in _alternative_names(host)]
         purpose = ExtendedKeyUsageOID.SERVER_AUTH if names else ExtendedKeyUsageOID.CLIENT_AUTH
@@ -73,7 +78,11 @@ def _common_name(name: str) -> x509.Name:
 
 
 def _alternative_names(host: str) -> list[x509.GeneralName]:
-    """An address is a DNS name too: older librdkafka looks for it only among those."""
+    """Return the subject alternative names for a host.
+
+    An IP address is also listed as a DNS name, because older versions of librdkafka check only
+    those.
+    """
     try:
         return [x509.IPAddress(ip_address(host)), x509.DNSName(host)]
     except ValueError:

@@ -1,4 +1,6 @@
-"""The settings with which each client library reaches a test cluster as one of its users."""
+"""Builds the settings that each client library needs to connect to a test cluster as
+a given user.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +17,12 @@ from minikafka.testing.security.keys import Keys, jaas_entry
 Settings = dict[str, Any]
 
 PLAIN_DATA: Final = ("java", "librdkafka", "confluent-kafka")
-"""The clients whose settings are all text."""
+"""The client libraries whose settings are all strings, and can therefore be returned over HTTP."""
 _SUBJECT: Final = "unsecuredLoginStringClaim_sub"
 
 
 class _Login(NamedTuple):
-    """All fields but the first are None where the cluster has no such thing."""
+    """A user's connection details. A field is None if the cluster's security does not need it."""
 
     protocol: str = "PLAINTEXT"
     ca_file: str | None = None
@@ -31,7 +33,7 @@ class _Login(NamedTuple):
     token_user: str | None = None
 
     def token(self) -> str:
-        """An unsigned token that lasts an hour."""
+        """Create an unsigned OAuth token that is valid for an hour."""
         assert self.token_user is not None, "the mechanism is OAUTHBEARER"
         return UnsecuredLogin({_SUBJECT: self.token_user}).token(real_time_ns() // 1_000_000)
 
@@ -39,7 +41,11 @@ class _Login(NamedTuple):
 def client_settings(
     client: str, bootstrap: str, keys: Keys | None, user: str, password: str | None = None
 ) -> Settings:
-    """`password` replaces the user's first one. Raises ValueError."""
+    """Return the connection settings of the library `client` for `user`.
+
+    `password` replaces the user's initial password. Raises ValueError for an unknown library or
+    user.
+    """
     if client not in _CLIENTS:
         raise ValueError(f"there are settings for {', '.join(_CLIENTS)}, not for {client!r}")
     login = _Login() if keys is None else _login(keys, user, password)
@@ -48,7 +54,10 @@ def client_settings(
 
 
 def as_properties_file(settings: Mapping[str, str]) -> bytes:
-    """For the `--command-config` of Kafka's tools, which read Latin-1 with escapes."""
+    """Encode settings as a properties file for the `--command-config` option of Kafka's tools.
+
+    The tools read Latin-1, so all non-ASCII characters are escaped.
+    """
     lines = []
     for key, value in settings.items():
         data = value.replace("\\", "\\\\").encode("utf-16-be")
@@ -72,7 +81,9 @@ def _login(keys: Keys, user: str, password: str | None) -> _Login:
 
 
 def _sdk(bootstrap: str, login: _Login) -> Settings:
-    """Without the address, which comes before a consumer's topics."""
+    """Return the SDK's keyword arguments. The address is omitted because it is a positional
+    argument.
+    """
     return {
         "security_protocol": login.protocol,
         "ssl_cafile": login.ca_file,
@@ -148,7 +159,10 @@ def _python_client(bootstrap: str, login: _Login, token_provider: object) -> Set
 
 
 def _token_provider(module: str, token: Callable[[Any], object]) -> object:
-    """Both libraries insist on an instance of their own abstract class."""
+    """Create a token provider that derives from `AbstractTokenProvider` in `module`.
+
+    aiokafka and kafka-python each require an instance of their own abstract class.
+    """
     abstract = import_module(module).AbstractTokenProvider
     return type(abstract)("TokenProvider", (abstract,), {"token": token})()
 

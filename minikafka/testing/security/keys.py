@@ -1,4 +1,6 @@
-"""The files of a secured cluster, and the settings by which its brokers use them."""
+"""The key and certificate files of a secured test cluster, and the broker settings
+that use them.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,11 @@ _LOGIN_MODULES: Final = {
 
 
 class Keys:
-    """Owns `directory`, which only this user may read, and the authority. Raises ClusterError."""
+    """Creates and owns a cluster's certificate authority and its private directory of keys.
+
+    The constructor raises ClusterError if TLS is requested and the `security` extra is not
+    installed.
+    """
 
     def __init__(self, options: SecurityOptions, directory: str, host: str) -> None:
         self.options = options
@@ -38,18 +44,20 @@ class Keys:
                 self.issue(user, is_expired=False)
 
     def key_file(self, user: str | None) -> str:
-        """The key and certificate of a user, or with None of the brokers."""
+        """Return the path of the PEM file with a user's key and certificate, or the brokers' for
+        None.
+        """
         return f"{self.directory}/{'broker' if user is None else f'user-{user}'}.pem"
 
     def issue(self, user: str | None, *, is_expired: bool) -> None:
-        """Replace that file."""
+        """Write a new key and certificate for a user, or for the brokers if `user` is None."""
         hosts = self._hosts if user is None else ()
         pem = self._authority.issue(user or "broker", hosts, is_expired=is_expired)
         self.write(self.key_file(user), pem)
 
     @staticmethod
     def write(path: str, content: bytes) -> None:
-        """Replace a file at once, so that nobody reads half of it."""
+        """Replace a file atomically, so that no reader sees partial content."""
         flags = real_os.O_WRONLY | real_os.O_CREAT | real_os.O_TRUNC
         descriptor = real_os.open(f"{path}.new", flags, 0o600)
         try:
@@ -59,7 +67,11 @@ class Keys:
         real_os.rename(f"{path}.new", path)
 
     def broker_settings(self) -> dict[str, str]:
-        """A test's own settings win over these, as far as Kafka's prefixes let them."""
+        """Return the brokers' security settings.
+
+        A test's own settings override these, except where Kafka prefers a key with a listener
+        prefix.
+        """
         options, settings = self.options, {}
         if options.has_tls:
             settings["ssl.keystore.location"] = self.key_file(None)
@@ -75,12 +87,16 @@ class Keys:
         return settings
 
     def super_users(self, given: str) -> str:
-        """The setting `super.users`, with those that a test has named."""
+        """Return the value of `super.users`: the test kit's own super users followed by those in
+        `given`.
+        """
         nodes = [] if self.options.kind == "tls" else ["User:ANONYMOUS", f"User:{ADMIN}"]
         return ";".join(filter(None, [*nodes, given]))
 
     def listener_jaas(self, passwords: Mapping[str, str]) -> tuple[str, str]:
-        """The key and value of the listener's JAAS entry; that of PLAIN has the passwords."""
+        """Return the key and value of the listener's JAAS setting. For PLAIN, the value lists the
+        passwords.
+        """
         options = self.options
         assert options.mechanism is not None, "the listener has logins"
         users = {f"user_{user}": password for user, password in passwords.items()}
@@ -89,7 +105,7 @@ class Keys:
 
 
 def jaas_entry(mechanism: str, options: Mapping[str, str]) -> str:
-    """A value for `sasl.jaas.config`."""
+    """Build a `sasl.jaas.config` value for the mechanism's login module with the given options."""
     quoted = {key: text.replace("\\", "\\\\").replace('"', '\\"') for key, text in options.items()}
     pairs = "".join(f' {key}="{text}"' for key, text in quoted.items())
     return f"{JAVA_PACKAGE}{_LOGIN_MODULES[mechanism.partition('-')[0]]} required{pairs};"

@@ -1,4 +1,4 @@
-"""The argument `security` of a cluster, checked and in one spelling."""
+"""Validates and normalizes the `security` argument of `Cluster`."""
 
 from __future__ import annotations
 
@@ -9,16 +9,20 @@ from typing import Any, Final, NamedTuple
 from minikafka.protocol.acls import CLUSTER_NAME, AclOperation, PatternType, ResourceType
 
 Security = str | Mapping[str, Any]
-"""One of `KINDS`; or a dict of `kind` and any of `tls`, `users` and `rights`."""
+"""A string from `KINDS`, or a dict with the key "kind" and optionally "tls", "users" and "rights".
+"""
 
 ADMIN: Final = "admin"
-"""A user that every cluster with logins has, and who may do everything."""
+"""The name of the super user that every cluster with authentication has."""
 KINDS: Final = ("tls", "mtls", "plain", "scram-sha-256", "scram-sha-512", "oauthbearer")
 _KEYS: Final = ("kind", "tls", "users", "rights")
 
 
 class Acl(NamedTuple):
-    """An operation that a user is allowed, in the codes of the wire."""
+    """An ACL that allows a user one operation on a resource.
+
+    The numbers are the protocol's codes.
+    """
 
     user: str
     operation: int
@@ -28,7 +32,9 @@ class Acl(NamedTuple):
 
 
 class SecurityOptions(NamedTuple):
-    """`passwords` has every user. With `acls` None there is no authorizer."""
+    """The normalized security options. `passwords` lists every user. If `acls` is None, there is no
+    authorizer.
+    """
 
     kind: str
     has_tls: bool
@@ -37,25 +43,25 @@ class SecurityOptions(NamedTuple):
 
     @property
     def mechanism(self) -> str | None:
-        """That of SASL, if there is one."""
+        """The SASL mechanism, or None if the cluster does not use SASL."""
         return None if self.kind in ("tls", "mtls") else self.kind.upper()
 
     @property
     def protocol(self) -> str:
-        """The security protocol, which also names the clients' listener."""
+        """The security protocol, which is also the name of the client listener."""
         if self.mechanism is None:
             return "SSL"
         return "SASL_SSL" if self.has_tls else "SASL_PLAINTEXT"
 
     def require_user(self, user: str) -> str:
-        """`user`, if it is one. Raises ValueError."""
+        """Return `user` if the cluster has that user, or else raise ValueError."""
         if user not in self.passwords:
             raise ValueError(f"there is no user {user!r}; there are {list(self.passwords)}")
         return user
 
 
 def security_options(given: Security | None) -> SecurityOptions | None:
-    """Raises ValueError."""
+    """Parse the `security` argument of `Cluster`. Raises ValueError if it is invalid."""
     if given is None:
         return None
     fields: Mapping[str, Any] = given if isinstance(given, Mapping) else {"kind": given}
@@ -89,16 +95,16 @@ def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
 
 
 def require_password(password: object) -> str:
-    """`password`, if every client can send it. Raises ValueError."""
+    """Return `password` if it is a non-empty printable string, or else raise ValueError."""
     if not (isinstance(password, str) and password and password.isprintable()):
         raise ValueError("a password is a text of printable characters")
     return password
 
 
 def parse_rights(user: str, rights: Iterable[str]) -> list[Acl]:
-    """Texts such as "read,write topic orders", "read group billing-*" or "describe cluster".
+    """Parse a user's permissions into ACLs. Raises ValueError for an invalid permission.
 
-    Raises ValueError.
+    Examples are "read,write topic orders", "read group billing-*" and "describe cluster".
     """
     if user == ADMIN:
         raise ValueError(f"{ADMIN} is a super user, whose rights cannot be chosen")

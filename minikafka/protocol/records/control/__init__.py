@@ -1,1 +1,1 @@
-"""Keys of control records, and the transaction markers."""
+"""The schemas of control record keys and of transaction markers."""

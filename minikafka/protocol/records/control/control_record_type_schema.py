@@ -1,4 +1,4 @@
-"""ControlRecordTypeSchema: what kind of control record, in its key."""
+"""The schema of the key of a control record, which identifies the type of the record."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""EndTxnMarker: the value of a commit or abort marker."""
+"""The schema of the value of a transaction's commit or abort marker."""
 
 from __future__ import annotations
 
@@ -6,5 +6,5 @@ from minikafka.protocol.types import Int32, Message
 
 
 class EndTxnMarker(Message, versions=(0, 0)):
-    # coordinator epoch when appending the record
+    # The coordinator epoch when appending the record.
     coordinator_epoch: Int32 = 0

@@ -1,1 +1,1 @@
-"""Keys and values of `__consumer_offsets`."""
+"""The schemas of the keys and values in `__consumer_offsets`."""

@@ -1,4 +1,6 @@
-"""ConsumerGroupCurrentMemberAssignmentKey (record type 8): which member's present assignment."""
+"""The key schema of record type 8, which stores a consumer group member's assigned partitions and
+the partitions that it must revoke.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""ConsumerGroupMemberMetadataKey (record type 5): which member of a consumer group."""
+"""The key schema of record type 5, which stores a consumer group member's identity and
+subscription.
+"""
 
 from __future__ import annotations
 

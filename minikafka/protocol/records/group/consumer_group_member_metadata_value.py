@@ -1,4 +1,4 @@
-"""ConsumerGroupMemberMetadataValue (record type 5): a consumer group member's identity and
+"""The value schema of record type 5, which stores a consumer group member's identity and
 subscription.
 """
 
@@ -17,18 +17,17 @@ class ConsumerGroupMemberMetadataValue(Message, api_key=5, versions=(0, 0), flex
     subscribed_topic_names: list[String] = FRESH
     subscribed_topic_regex: String | None = ""
     rebalance_timeout_ms: Int32 = -1
-    # server assignor to use; or null if not used
+    # The server-side assignor, or null for the default.
     server_assignor: String | None = ""
-    # classic member metadata which includes the supported protocols of the consumer if it
-    # uses the classic protocol. The metadata is null if the consumer uses the consumer
-    # protocol
+    # The classic member metadata which includes the supported protocols of the consumer if it uses
+    # the classic protocol. The metadata is null if the consumer uses the consumer protocol.
     classic_member_metadata: Annotated[ClassicMemberMetadata | None, tag(0, 0)] = FRESH
 
 
 class ClassicMemberMetadata(Struct):
-    # session timeout if the consumer uses the classic protocol
+    # The session timeout if the consumer uses the classic protocol.
     session_timeout_ms: Int32 = 0
-    # list of protocols that the member supports if the consumer uses the classic protocol
+    # The list of protocols that the member supports if the consumer uses the classic protocol.
     supported_protocols: list[ClassicProtocol] = FRESH
 
 

@@ -1,4 +1,4 @@
-"""ConsumerGroupMetadataKey (record type 3): which consumer group an epoch is for."""
+"""The key schema of record type 3, which stores a consumer group's epoch."""
 
 from __future__ import annotations
 

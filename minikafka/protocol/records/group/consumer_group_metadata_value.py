@@ -1,4 +1,4 @@
-"""ConsumerGroupMetadataValue (record type 3): a consumer group's epoch."""
+"""The value schema of record type 3, which stores a consumer group's epoch."""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""ConsumerGroupPartitionMetadataKey (record type 4): which consumer group's partition counts;
-replaced in 4.1 (KIP-1101).
+"""The key schema of record type 4, which stores the partition counts of a consumer group's
+subscribed topics.
+
+Kafka 4.1 replaced this record (KIP-1101).
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
-"""ConsumerGroupPartitionMetadataValue (record type 4): partition counts of subscribed topics;
-replaced in 4.1 (KIP-1101).
+"""The value schema of record type 4, which stores the partition counts of a consumer group's
+subscribed topics.
+
+Kafka 4.1 replaced this record (KIP-1101).
 """
 
 from __future__ import annotations
@@ -15,8 +17,8 @@ class TopicMetadata(Struct):
     topic_id: Uuid = ZERO_UUID
     topic_name: String = ""
     num_partitions: Int32 = 0
-    # deprecated: this field is not used after 4.0. Partitions mapped to a set of racks. If
-    # the rack information is unavailable for all the partitions, an empty list is stored
+    # Deprecated: this field is not used after 4.0. Partitions mapped to a set of racks. If the rack
+    # information is unavailable for all the partitions, an empty list is stored.
     partition_metadata: list[PartitionMetadata] = FRESH
 
 

@@ -1,5 +1,5 @@
-"""ConsumerGroupRegularExpressionKey (record type 16): which regular expression of a consumer
-group.
+"""The key schema of record type 16, which stores the topics that match a consumer group's regular
+expression.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""ConsumerGroupRegularExpressionValue (record type 16): the topics that a regular expression
-resolved to.
+"""The value schema of record type 16, which stores the topics that match a consumer group's regular
+expression.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""ConsumerGroupTargetAssignmentMemberKey (record type 7): which member of a consumer group's
-target assignment.
+"""The key schema of record type 7, which stores the target assignment of one member of a consumer
+group.
 """
 
 from __future__ import annotations

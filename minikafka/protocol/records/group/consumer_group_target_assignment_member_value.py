@@ -1,5 +1,5 @@
-"""ConsumerGroupTargetAssignmentMemberValue (record type 7): the partitions that a member shall
-have.
+"""The value schema of record type 7, which stores the target assignment of one member of a consumer
+group.
 """
 
 from __future__ import annotations

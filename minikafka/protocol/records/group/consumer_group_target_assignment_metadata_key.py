@@ -1,5 +1,5 @@
-"""ConsumerGroupTargetAssignmentMetadataKey (record type 6): which consumer group's target
-assignment.
+"""The key schema of record type 6, which stores the epoch of a consumer group's
+target assignment.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""ConsumerGroupTargetAssignmentMetadataValue (record type 6): the epoch of a consumer group's
-target assignment.
+"""The value schema of record type 6, which stores the epoch of a consumer group's target
+assignment.
 """
 
 from __future__ import annotations
@@ -11,5 +11,5 @@ from minikafka.protocol.types import Int32, Int64, Message, ignorable, tag
 
 class ConsumerGroupTargetAssignmentMetadataValue(Message, api_key=6, versions=(0, 0), flexible=0):
     assignment_epoch: Int32 = 0
-    # time at which the assignment calculation finished
+    # The time at which the assignment calculation finished.
     assignment_timestamp: Annotated[Int64, tag(0, 0), ignorable] = 0

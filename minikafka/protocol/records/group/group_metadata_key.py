@@ -1,4 +1,6 @@
-"""GroupMetadataKey (record type 2): which classic group a snapshot of it is for."""
+"""The key schema of record type 2, which stores a classic group's generation, protocol, leader,
+members, subscriptions and assignments.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""GroupMetadataValue (record type 2): a classic group: generation, protocol, leader, members with
-subscriptions and assignments.
+"""The value schema of record type 2, which stores a classic group's generation, protocol, leader,
+members, subscriptions and assignments.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""LegacyOffsetCommitKey (record type 0): a committed offset, in the first key format."""
+"""The key schema of record type 0, which stores a committed offset in the oldest format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""OffsetCommitKey (record type 1): which group, topic and partition a committed offset is for."""
+"""The key schema of record type 1, which stores a group's committed offset for one partition."""
 
 from __future__ import annotations
 

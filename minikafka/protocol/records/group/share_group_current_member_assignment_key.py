@@ -1,5 +1,5 @@
-"""ShareGroupCurrentMemberAssignmentKey (record type 14): which share group member's present
-assignment.
+"""The key schema of record type 14, which stores the partitions that are assigned to a member of a
+share group.
 """
 
 from __future__ import annotations

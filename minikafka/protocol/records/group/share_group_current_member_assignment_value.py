@@ -1,5 +1,5 @@
-"""ShareGroupCurrentMemberAssignmentValue (record type 14): the partitions that a share group's
-member has.
+"""The value schema of record type 14, which stores the partitions that are assigned to a member of
+a share group.
 """
 
 from __future__ import annotations
@@ -8,12 +8,11 @@ from minikafka.protocol.types import FRESH, ZERO_UUID, Int8, Int32, Message, Str
 
 
 class ShareGroupCurrentMemberAssignmentValue(Message, api_key=14, versions=(0, 0), flexible=0):
-    # current member epoch that is expected from the member in the heartbeat request
+    # The current member epoch that is expected from the member in the heartbeat request.
     member_epoch: Int32 = 0
-    # if the last epoch bump is lost before reaching the member, the member will retry with
-    # the previous epoch
+    # The previous epoch, with which the member retries if it missed the last epoch change.
     previous_member_epoch: Int32 = 0
-    # member state. See MemberState for the possible values
+    # The member's reconciliation state.
     state: Int8 = 0
     assigned_partitions: list[TopicPartitions] = FRESH
 

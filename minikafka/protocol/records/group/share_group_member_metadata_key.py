@@ -1,4 +1,6 @@
-"""ShareGroupMemberMetadataKey (record type 10): which member of a share group."""
+"""The key schema of record type 10, which stores a share group member's identity and
+subscription.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ShareGroupMemberMetadataValue (record type 10): a share group member's identity and
+"""The value schema of record type 10, which stores a share group member's identity and
 subscription.
 """
 

@@ -1,4 +1,4 @@
-"""ShareGroupMetadataKey (record type 11): which share group an epoch is for."""
+"""The key schema of record type 11, which stores a share group's epoch."""
 
 from __future__ import annotations
 

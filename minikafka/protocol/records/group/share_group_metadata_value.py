@@ -1,4 +1,4 @@
-"""ShareGroupMetadataValue (record type 11): a share group's epoch."""
+"""The value schema of record type 11, which stores a share group's epoch."""
 
 from __future__ import annotations
 

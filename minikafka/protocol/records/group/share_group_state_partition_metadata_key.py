@@ -1,5 +1,5 @@
-"""ShareGroupStatePartitionMetadataKey (record type 15): which share group's initialized
-partitions.
+"""The key schema of record type 15, which stores the partitions whose share state is being
+initialized, is initialized or is being deleted.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""ShareGroupStatePartitionMetadataValue (record type 15): the partitions whose share state is
-initialized, coming or going.
+"""The value schema of record type 15, which stores the partitions whose share state is being
+initialized, is initialized or is being deleted.
 """
 
 from __future__ import annotations

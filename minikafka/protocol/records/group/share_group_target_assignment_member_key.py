@@ -1,5 +1,5 @@
-"""ShareGroupTargetAssignmentMemberKey (record type 13): which member of a share group's target
-assignment.
+"""The key schema of record type 13, which stores the target assignment of one member of a share
+group.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""ShareGroupTargetAssignmentMemberValue (record type 13): the partitions that a share group's
-member shall have.
+"""The value schema of record type 13, which stores the target assignment of one member of a share
+group.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""ShareGroupTargetAssignmentMetadataKey (record type 12): which share group's target assignment."""
+"""The key schema of record type 12, which stores the epoch of a share group's target assignment."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""ShareGroupTargetAssignmentMetadataValue (record type 12): the epoch of a share group's target
-assignment.
+"""The value schema of record type 12, which stores the epoch of a share group's
+target assignment.
 """
 
 from __future__ import annotations
@@ -11,5 +11,5 @@ from minikafka.protocol.types import Int32, Int64, Message, ignorable, tag
 
 class ShareGroupTargetAssignmentMetadataValue(Message, api_key=12, versions=(0, 0), flexible=0):
     assignment_epoch: Int32 = 0
-    # time at which the assignment calculation finished
+    # The time at which the assignment calculation finished.
     assignment_timestamp: Annotated[Int64, tag(0, 0), ignorable] = 0

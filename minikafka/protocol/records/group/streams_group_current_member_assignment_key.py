@@ -1,5 +1,5 @@
-"""StreamsGroupCurrentMemberAssignmentKey (record type 22): which streams group member's present
-assignment.
+"""The key schema of record type 22, which stores a streams group member's assigned tasks and the
+tasks that it must revoke.
 """
 
 from __future__ import annotations

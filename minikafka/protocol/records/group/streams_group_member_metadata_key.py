@@ -1,4 +1,6 @@
-"""StreamsGroupMemberMetadataKey (record type 19): which member of a streams group."""
+"""The key schema of record type 19, which stores a streams group member's identity
+and process id.
+"""
 
 from __future__ import annotations
 

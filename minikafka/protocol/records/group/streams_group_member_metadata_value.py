@@ -1,5 +1,5 @@
-"""StreamsGroupMemberMetadataValue (record type 19): a streams group member's identity and
-process.
+"""The value schema of record type 19, which stores a streams group member's identity and process
+id.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from minikafka.protocol.types import FRESH, Int32, Message, String, Struct, Uint
 
 
 class StreamsGroupMemberMetadataValue(Message, api_key=19, versions=(0, 0), flexible=0):
-    # the (optional) instance ID for static membership
+    # The (optional) instance ID for static membership.
     instance_id: String | None = ""
     rack_id: String | None = ""
     client_id: String = ""
@@ -16,9 +16,9 @@ class StreamsGroupMemberMetadataValue(Message, api_key=19, versions=(0, 0), flex
     rebalance_timeout_ms: Int32 = -1
     topology_epoch: Int32 = 0
     process_id: String = ""
-    # user-defined endpoint for running interactive queries on this instance
+    # The user-defined endpoint for running interactive queries on this instance.
     user_endpoint: Endpoint | None = None
-    # used for rack-aware assignment algorithm
+    # The client tags for rack-aware assignment.
     client_tags: list[KeyValue] = FRESH
 
 

@@ -1,4 +1,4 @@
-"""StreamsGroupMetadataKey (record type 17): which streams group an epoch is for."""
+"""The key schema of record type 17, which stores a streams group's epoch and metadata hash."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""StreamsGroupTargetAssignmentMemberKey (record type 21): which member of a streams group's
-target assignment.
+"""The key schema of record type 21, which stores the target assignment of one member of a streams
+group.
 """
 
 from __future__ import annotations

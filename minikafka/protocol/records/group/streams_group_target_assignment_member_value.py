@@ -1,4 +1,6 @@
-"""StreamsGroupTargetAssignmentMemberValue (record type 21): the tasks that a member shall have."""
+"""The value schema of record type 21, which stores the target assignment of one member of a streams
+group.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +8,11 @@ from minikafka.protocol.types import FRESH, Int32, Message, String, Struct
 
 
 class StreamsGroupTargetAssignmentMemberValue(Message, api_key=21, versions=(0, 0), flexible=0):
-    # currently assigned active tasks for this streams client
+    # The currently assigned active tasks for this streams client.
     active_tasks: list[TaskIds] = FRESH
-    # currently assigned standby tasks for this streams client
+    # The currently assigned standby tasks for this streams client.
     standby_tasks: list[TaskIds] = FRESH
-    # currently assigned warm-up tasks for this streams client
+    # The currently assigned warm-up tasks for this streams client.
     warmup_tasks: list[TaskIds] = FRESH
 
 

@@ -1,5 +1,5 @@
-"""StreamsGroupTargetAssignmentMetadataKey (record type 20): which streams group's target
-assignment.
+"""The key schema of record type 20, which stores the epoch of a streams group's
+target assignment.
 """
 
 from __future__ import annotations

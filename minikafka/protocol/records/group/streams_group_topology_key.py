@@ -1,4 +1,6 @@
-"""StreamsGroupTopologyKey (record type 23): which streams group's topology."""
+"""The key schema of record type 23, which stores a streams group's subtopologies and
+their topics.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""StreamsGroupTopologyValue (record type 23): a streams group's topology: subtopologies and their
+"""The value schema of record type 23, which stores a streams group's subtopologies and their
 topics.
 """
 
@@ -19,17 +19,17 @@ class Subtopology(Struct):
     state_changelog_topics: list[TopicInfo] = FRESH
     repartition_sink_topics: list[String] = FRESH
     repartition_source_topics: list[TopicInfo] = FRESH
-    # A subset of source topics that must be copartitioned
+    # A subset of source topics that must be copartitioned.
     copartition_groups: list[CopartitionGroup] = FRESH
 
 
 class TopicInfo(Struct):
     name: String = ""
-    # number of partitions in the topic. Can be 0 if no specific number of partitions is
-    # enforced. Always 0 for changelog topics
+    # The number of partitions in the topic. It can be 0 if no specific number of partitions is
+    # enforced. It is always 0 for changelog topics.
     partitions: Int32 = 0
-    # replication factor of the topic. Can be 0 if the default replication factor should be
-    # used
+    # The replication factor of the topic. It can be 0 if the default replication factor should be
+    # used.
     replication_factor: Int16 = 0
     topic_configs: list[TopicConfig] = FRESH
 

@@ -1,1 +1,1 @@
-"""Records of the metadata log `__cluster_metadata`."""
+"""The schemas of the records in the metadata log, `__cluster_metadata`."""

@@ -1,4 +1,4 @@
-"""AbortTransactionRecord (metadata record type 25): aborts a metadata transaction (KIP-868)."""
+"""The schema of metadata record type 25, which aborts a metadata transaction (KIP-868)."""
 
 from __future__ import annotations
 

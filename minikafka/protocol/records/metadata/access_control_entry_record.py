@@ -1,4 +1,4 @@
-"""AccessControlEntryRecord (metadata record type 18): an access control entry exists."""
+"""The schema of metadata record type 18, which creates an ACL."""
 
 from __future__ import annotations
 

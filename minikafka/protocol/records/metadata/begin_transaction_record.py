@@ -1,4 +1,4 @@
-"""BeginTransactionRecord (metadata record type 23): begins a metadata transaction (KIP-868)."""
+"""The schema of metadata record type 23, which begins a metadata transaction (KIP-868)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ClientQuotaRecord (metadata record type 14): a client quota was set or removed."""
+"""The schema of metadata record type 14, which sets or removes a client quota."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from minikafka.protocol.types import FRESH, Bool, Float64, Message, String, Stru
 class ClientQuotaRecord(Message, api_key=14, versions=(0, 0), flexible=0):
     entity: list[EntityData] = FRESH
     key: String = ""
-    # value to set, otherwise ignored if the value is to be removed
+    # The value to set, which is ignored if the quota is removed.
     value: Float64 = 0.0
     remove: Bool = False
 
 
 class EntityData(Struct):
     entity_type: String = ""
-    # name of the entity, or null if the default
+    # The name of the entity, or null for the default entity.
     entity_name: String | None = ""

@@ -1,4 +1,4 @@
-"""ConfigRecord (metadata record type 4): a config was set, or deleted (value null)."""
+"""The schema of metadata record type 4, which sets a config, or deletes it if the value is null."""
 
 from __future__ import annotations
 
@@ -9,5 +9,5 @@ class ConfigRecord(Message, api_key=4, versions=(0, 0), flexible=0):
     resource_type: Int8 = 0
     resource_name: String = ""
     name: String = ""
-    # value of the configuration, or null if the it should be deleted
+    # The value of the configuration, or null if it should be deleted.
     value: String | None = ""

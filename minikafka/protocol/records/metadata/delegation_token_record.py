@@ -1,4 +1,4 @@
-"""DelegationTokenRecord (metadata record type 10): a delegation token was issued or renewed."""
+"""The schema of metadata record type 10, which creates or renews a delegation token."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from minikafka.protocol.types import FRESH, Int64, Message, String
 class DelegationTokenRecord(Message, api_key=10, versions=(0, 0), flexible=0):
     owner: String = ""
     requester: String = ""
-    # principals which can renew this token
+    # The principals which can renew this token.
     renewers: list[String] = FRESH
     issue_timestamp: Int64 = 0
     max_timestamp: Int64 = 0
-    # next time at which this token must be renewed
+    # The next time at which this token must be renewed.
     expiration_timestamp: Int64 = 0
     token_id: String = ""

@@ -1,4 +1,4 @@
-"""FeatureLevelRecord (metadata record type 12): a feature was finalized at a level."""
+"""The schema of metadata record type 12, which sets the finalized level of a feature."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from minikafka.protocol.types import Int16, Message, String
 
 class FeatureLevelRecord(Message, api_key=12, versions=(0, 0), flexible=0):
     name: String = ""
-    # current finalized feature level of this feature for the cluster, a value of 0 means
-    # feature not supported
+    # The current finalized feature level of this feature for the cluster, a value of 0 means
+    # feature not supported.
     feature_level: Int16 = 0

@@ -1,5 +1,6 @@
-"""FenceBrokerRecord (metadata record type 7): a broker was fenced; replaced by
-BrokerRegistrationChangeRecord.
+"""The schema of metadata record type 7, which fences a broker.
+
+BrokerRegistrationChangeRecord has replaced it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""PartitionRecord (metadata record type 3): a partition exists, with its replicas and leader.
+"""The schema of metadata record type 3, which creates a partition with its replicas and leader.
 
-v1: adds Directories for KIP-858.
-v2: implements Eligible Leader Replicas and LastKnownElr as described in KIP-966.
+- Version 1 adds the replicas' log directories (KIP-858).
+- Version 2 adds the eligible leader replicas and `last_known_elr` (KIP-966).
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ class PartitionRecord(Message, api_key=3, versions=(0, 2), flexible=0):
     isr: list[Int32] = FRESH
     removing_replicas: list[Int32] = FRESH
     adding_replicas: list[Int32] = FRESH
-    # lead replica, or -1 if there is no leader
+    # The lead replica, or -1 if there is no leader.
     leader: Int32 = -1
-    # 1 if the partition is recovering from an unclean leader election; 0 otherwise
+    # 1 if the partition is recovering from an unclean leader election; 0 otherwise.
     leader_recovery_state: Annotated[Int8, tag(0, 0)] = 0
     leader_epoch: Int32 = -1
-    # an epoch that gets incremented each time we change anything in the partition
+    # An epoch that gets incremented with every change to the partition.
     partition_epoch: Int32 = -1
     directories: Annotated[list[Uuid], since(1)] = FRESH
     eligible_leader_replicas: Annotated[list[Int32] | None, tag(1, 2)] = None

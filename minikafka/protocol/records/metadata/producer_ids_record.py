@@ -1,4 +1,4 @@
-"""ProducerIdsRecord (metadata record type 15): a block of producer ids was given to a broker."""
+"""The schema of metadata record type 15, which allocates a block of producer ids to a broker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RegisterBrokerRecord (metadata record type 0): a broker's process has registered."""
+"""The schema of metadata record type 0, which registers a broker process."""
 
 from __future__ import annotations
 
@@ -23,20 +23,20 @@ from minikafka.protocol.types import (
 
 class RegisterBrokerRecord(Message, api_key=0, versions=(0, 4), flexible=0):
     broker_id: Int32 = 0
-    # true if the broker is a ZK broker in migration mode. Otherwise, false
+    # True if the broker is a ZK broker in migration mode.
     is_migrating_zk_broker: Annotated[Bool, since(2)] = False
     incarnation_id: Uuid = ZERO_UUID
-    # broker epoch assigned by the controller
+    # The broker epoch assigned by the controller.
     broker_epoch: Int64 = 0
     end_points: list[BrokerEndpoint] = FRESH
     features: list[BrokerFeature] = FRESH
     rack: String | None = ""
     fenced: Bool = True
     in_controlled_shutdown: Annotated[Bool, since(1)] = False
-    # log directories configured in this broker which are available
+    # The log directories configured in this broker which are available.
     log_dirs: Annotated[list[Uuid], tag(0, 3)] = FRESH
-    # log directories that are cordoned. This is initially null before the broker starts
-    # sending the value via its heartbeats
+    # The log directories that are cordoned. This is initially null before the broker starts sending
+    # the value via its heartbeats.
     cordoned_log_dirs: Annotated[list[Uuid] | None, tag(1, 4)] = None
 
 

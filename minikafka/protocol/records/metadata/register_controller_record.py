@@ -1,4 +1,4 @@
-"""RegisterControllerRecord (metadata record type 27): a controller has registered (KIP-919)."""
+"""The schema of metadata record type 27, which registers a controller (KIP-919)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from minikafka.protocol.types import (
 class RegisterControllerRecord(Message, api_key=27, versions=(0, 0), flexible=0):
     controller_id: Int32 = 0
     incarnation_id: Uuid = ZERO_UUID
-    # set if the required configurations for ZK migration are present
+    # Whether the node is configured for a migration from ZooKeeper.
     zk_migration_ready: Bool = False
     end_points: list[ControllerEndpoint] = FRESH
     features: list[ControllerFeature] = FRESH

@@ -1,4 +1,4 @@
-"""RemoveAccessControlEntryRecord (metadata record type 19): an access control entry was removed."""
+"""The schema of metadata record type 19, which deletes an ACL."""
 
 from __future__ import annotations
 

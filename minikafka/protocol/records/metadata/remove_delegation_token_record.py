@@ -1,4 +1,4 @@
-"""RemoveDelegationTokenRecord (metadata record type 26): a delegation token was removed."""
+"""The schema of metadata record type 26, which deletes a delegation token."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RemoveTopicRecord (metadata record type 9): a topic was deleted."""
+"""The schema of metadata record type 9, which deletes a topic."""
 
 from __future__ import annotations
 

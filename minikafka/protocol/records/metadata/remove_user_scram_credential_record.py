@@ -1,6 +1,4 @@
-"""RemoveUserScramCredentialRecord (metadata record type 22): a user's SCRAM credential was
-removed.
-"""
+"""The schema of metadata record type 22, which deletes a user's SCRAM credential."""
 
 from __future__ import annotations
 

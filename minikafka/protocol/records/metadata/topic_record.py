@@ -1,4 +1,4 @@
-"""TopicRecord (metadata record type 2): a topic exists."""
+"""The schema of metadata record type 2, which creates a topic."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""UnfenceBrokerRecord (metadata record type 8): a broker was unfenced; replaced by
-BrokerRegistrationChangeRecord.
+"""The schema of metadata record type 8, which unfences a broker.
+
+BrokerRegistrationChangeRecord has replaced it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""UnregisterBrokerRecord (metadata record type 1): a broker is gone for good."""
+"""The schema of metadata record type 1, which removes a broker's registration."""
 
 from __future__ import annotations
 

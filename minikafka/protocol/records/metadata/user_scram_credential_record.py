@@ -1,4 +1,4 @@
-"""UserScramCredentialRecord (metadata record type 11): a user's SCRAM credential."""
+"""The schema of metadata record type 11, which sets a user's SCRAM credential."""
 
 from __future__ import annotations
 

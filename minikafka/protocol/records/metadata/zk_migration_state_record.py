@@ -1,8 +1,7 @@
-"""ZkMigrationStateRecord (metadata record type 21): how far a migration from ZooKeeper came; only
-in logs that began before 4.0.
+"""The schema of metadata record type 21, which marks the start or end of a migration from
+ZooKeeper.
 
-v0: adds ZkMigrationState which is used by the KRaft controller to mark the beginning and end of
-    the ZK to KRaft migration.
+It occurs only in logs from before Kafka 4.0.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""KRaft control records and the quorum-state file."""
+"""The schemas of KRaft's control records and of the `quorum-state` file."""

@@ -1,4 +1,4 @@
-"""KRaftVersionRecord: the control record that finalizes kraft.version."""
+"""The schema of the control record that sets the finalized level of `kraft.version`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""LeaderChangeMessage: the control record that a new KRaft leader writes first.
+"""The schema of the control record that a new KRaft leader writes first.
 
-v1: adds VoterDirectoryId (KIP-853).
+Version 1 adds the voters' directory ids (KIP-853).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ class LeaderChangeMessage(Message, versions=(0, 1), flexible=0):
     version: Int16 = 0
     leader_id: Int32 = 0
     voters: list[Voter] = FRESH
-    # voters who voted for the leader at the time of election
+    # The voters who voted for the leader at the time of election.
     granting_voters: list[Voter] = FRESH
 
 

@@ -1,6 +1,4 @@
-"""QuorumStateData: the content of the `quorum-state` file: epoch, vote and leader of a KRaft
-node.
-"""
+"""The schema of the `quorum-state` file, which stores a KRaft node's epoch, vote and leader."""
 
 from __future__ import annotations
 

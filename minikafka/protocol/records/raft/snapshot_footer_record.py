@@ -1,4 +1,4 @@
-"""SnapshotFooterRecord: the control record that closes a metadata snapshot."""
+"""The schema of the control record at the end of a metadata snapshot."""
 
 from __future__ import annotations
 

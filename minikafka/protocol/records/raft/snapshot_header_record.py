@@ -1,4 +1,4 @@
-"""SnapshotHeaderRecord: the control record that opens a metadata snapshot."""
+"""The schema of the control record at the start of a metadata snapshot."""
 
 from __future__ import annotations
 

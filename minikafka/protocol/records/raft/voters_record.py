@@ -1,4 +1,4 @@
-"""VotersRecord: the control record that tells the voters of the metadata quorum."""
+"""The schema of the control record that lists the voters of the metadata quorum."""
 
 from __future__ import annotations
 

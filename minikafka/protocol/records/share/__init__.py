@@ -1,1 +1,1 @@
-"""Keys and values of `__share_group_state`."""
+"""The schemas of the keys and values in `__share_group_state`."""

@@ -1,4 +1,4 @@
-"""ShareSnapshotKey (record type 0): which share partition a full state is for."""
+"""The key schema of record type 0, which stores the full state of a share partition."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ShareSnapshotValue (record type 0): the full state of a share partition."""
+"""The value schema of record type 0, which stores the full state of a share partition."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ class ShareSnapshotValue(Message, api_key=0, versions=(0, 0), flexible=0):
     state_epoch: Int32 = 0
     leader_epoch: Int32 = 0
     start_offset: Int64 = 0
-    # number of offsets greater than or equal to share-partition start offset for which
-    # delivery has been completed
+    # The number of offsets greater than or equal to share-partition start offset for which delivery
+    # has been completed.
     delivery_complete_count: Annotated[Int32, tag(0, 0)] = -1
-    # time at which the state was created
+    # The time at which the state was created.
     create_timestamp: Int64 = 0
-    # time at which the state was written or rewritten
+    # The time at which the state was written or rewritten.
     write_timestamp: Int64 = 0
     state_batches: list[StateBatch] = FRESH
 
@@ -25,6 +25,6 @@ class ShareSnapshotValue(Message, api_key=0, versions=(0, 0), flexible=0):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # delivery state - 0:Available,2:Acked,4:Archived
+    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

@@ -1,4 +1,6 @@
-"""ShareUpdateKey (record type 1): which share partition a change is for."""
+"""The key schema of record type 1, which stores a change to a share partition's state since its
+last snapshot.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""ShareUpdateValue (record type 1): a change of a share partition's state since its last
-snapshot.
+"""The value schema of record type 1, which stores a change to a share partition's state since its
+last snapshot.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Int64, Message, 
 class ShareUpdateValue(Message, api_key=1, versions=(0, 0), flexible=0):
     snapshot_epoch: Int32 = 0
     leader_epoch: Int32 = 0
-    # share-partition start offset, or -1 if the start offset is not being updated
+    # The share-partition start offset, or -1 if the start offset is not being updated.
     start_offset: Int64 = 0
-    # number of offsets greater than or equal to share-partition start offset for which
-    # delivery has been completed
+    # The number of offsets greater than or equal to share-partition start offset for which delivery
+    # has been completed.
     delivery_complete_count: Annotated[Int32, tag(0, 0)] = -1
     state_batches: list[StateBatch] = FRESH
 
@@ -23,6 +23,6 @@ class ShareUpdateValue(Message, api_key=1, versions=(0, 0), flexible=0):
 class StateBatch(Struct):
     first_offset: Int64 = 0
     last_offset: Int64 = 0
-    # delivery state - 0:Available,2:Acked,4:Archived
+    # The delivery state: 0 is available, 2 is acknowledged, and 4 is archived.
     delivery_state: Int8 = 0
     delivery_count: Int16 = 0

@@ -1,1 +1,1 @@
-"""Producer snapshots, and the records of tiered storage."""
+"""The schemas of producer snapshot files and of tiered storage metadata records."""

@@ -1,4 +1,4 @@
-"""ProducerSnapshot: the content of a `.snapshot` file: the producers that a partition knows."""
+"""The schema of a `.snapshot` file, which stores the producer state of a partition."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class ProducerEntry(Struct):
     last_offset: Int64 = 0
     offset_delta: Int32 = 0
     timestamp: Int64 = 0
-    # epoch of the last transaction coordinator to send an end transaction marker
+    # The epoch of the last transaction coordinator to send an end transaction marker.
     coordinator_epoch: Int32 = 0
-    # first offset of the on-going transaction (-1 if there is none)
+    # The first offset of the on-going transaction (-1 if there is none).
     current_txn_first_offset: Int64 = 0

@@ -1,4 +1,6 @@
-"""RemoteLogSegmentMetadataRecord (record type 0): a segment copied to remote storage (KIP-405)."""
+"""The schema of tiered storage record type 0, which describes a segment that is copied to remote
+storage (KIP-405).
+"""
 
 from __future__ import annotations
 
@@ -24,18 +26,18 @@ class RemoteLogSegmentMetadataRecord(Message, api_key=0, versions=(0, 0), flexib
     remote_log_segment_id: RemoteLogSegmentIdEntry = FRESH
     start_offset: Int64 = 0
     end_offset: Int64 = 0
-    # broker id from which this event is generated
+    # The broker id from which this event is generated.
     broker_id: Int32 = 0
-    # maximum timestamp in milliseconds with in this segment
+    # The maximum timestamp in milliseconds within this segment.
     max_timestamp_ms: Int64 = 0
-    # epoch time in milliseconds at which this event is generated
+    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
-    # leader epoch to start-offset mappings for the records with in this segment
+    # The leader epoch to start-offset mappings for the records within this segment.
     segment_leader_epochs: list[SegmentLeaderEpochEntry] = FRESH
     segment_size_in_bytes: Int32 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0
-    # flag to indicate if the transaction index is empty
+    # Whether the transaction index is empty.
     txn_index_empty: Annotated[Bool, tag(0, 0)] = False
 
 
@@ -52,5 +54,5 @@ class TopicIdPartitionEntry(Struct):
 
 class SegmentLeaderEpochEntry(Struct):
     leader_epoch: Int32 = 0
-    # start offset for the leader epoch
+    # The start offset for the leader epoch.
     offset: Int64 = 0

@@ -1,5 +1,5 @@
-"""RemoteLogSegmentMetadataSnapshotRecord (record type 3): a remote segment in a snapshot of
-remote metadata (KIP-405).
+"""The schema of tiered storage record type 3, which describes a remote segment in a snapshot of the
+remote log metadata (KIP-405).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class RemoteLogSegmentMetadataSnapshotRecord(Message, api_key=3, versions=(0, 0)
     segment_id: Uuid = ZERO_UUID
     start_offset: Int64 = 0
     end_offset: Int64 = 0
-    # broker (controller or leader) id from which this event is created or updated
+    # The broker (controller or leader) id from which this event is created or updated.
     broker_id: Int32 = 0
     max_timestamp_ms: Int64 = 0
     event_timestamp_ms: Int64 = 0
@@ -33,11 +33,11 @@ class RemoteLogSegmentMetadataSnapshotRecord(Message, api_key=3, versions=(0, 0)
     segment_size_in_bytes: Int32 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0
-    # flag to indicate if the transaction index is empty
+    # Whether the transaction index is empty.
     txn_index_empty: Annotated[Bool, tag(0, 0)] = False
 
 
 class SegmentLeaderEpochEntry(Struct):
     leader_epoch: Int32 = 0
-    # start offset for the leader epoch
+    # The start offset for the leader epoch.
     offset: Int64 = 0

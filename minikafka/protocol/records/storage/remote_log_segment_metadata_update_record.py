@@ -1,4 +1,4 @@
-"""RemoteLogSegmentMetadataUpdateRecord (record type 1): a change of a remote segment's state
+"""The schema of tiered storage record type 1, which changes the state of a remote segment
 (KIP-405).
 """
 
@@ -20,9 +20,9 @@ from minikafka.protocol.types import (
 
 class RemoteLogSegmentMetadataUpdateRecord(Message, api_key=1, versions=(0, 0), flexible=0):
     remote_log_segment_id: RemoteLogSegmentIdEntry = FRESH
-    # broker id from which this event is generated
+    # The broker id from which this event is generated.
     broker_id: Int32 = 0
-    # epoch time in milliseconds at which this event is generated
+    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
     custom_metadata: Bytes | None = None
     remote_log_segment_state: Int8 = 0

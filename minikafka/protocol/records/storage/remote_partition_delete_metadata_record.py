@@ -1,5 +1,5 @@
-"""RemotePartitionDeleteMetadataRecord (record type 2): the deletion of a partition's remote data
-(KIP-405).
+"""The schema of tiered storage record type 2, which tracks the deletion of a partition's remote
+data (KIP-405).
 """
 
 from __future__ import annotations
@@ -19,12 +19,11 @@ from minikafka.protocol.types import (
 
 class RemotePartitionDeleteMetadataRecord(Message, api_key=2, versions=(0, 0), flexible=0):
     topic_id_partition: TopicIdPartitionEntry = FRESH
-    # broker (controller or leader) id from which this event is created
+    # The broker (controller or leader) id from which this event is created.
     broker_id: Int32 = 0
-    # epoch time in milliseconds at which this event is generated
+    # The epoch time in milliseconds at which this event is generated.
     event_timestamp_ms: Int64 = 0
-    # deletion state identifier of the remote partition, which is a
-    # RemotePartitionDeleteState
+    # The state of the deletion, as the id of Kafka's RemotePartitionDeleteState.
     remote_partition_delete_state: Int8 = 0
 
 

@@ -1,1 +1,1 @@
-"""Keys and values of `__transaction_state`."""
+"""The schemas of the keys and values in `__transaction_state`."""

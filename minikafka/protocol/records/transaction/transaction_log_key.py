@@ -1,4 +1,6 @@
-"""TransactionLogKey (record type 0): which transactional id."""
+"""The key schema of record type 0, which stores a transactional id's producer, transaction state
+and partitions.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""TransactionLogValue (record type 0): a transactional id: its producer, the state of its
-transaction and the partitions in it.
+"""The value schema of record type 0, which stores a transactional id's producer, transaction state
+and partitions.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from minikafka.protocol.types import FRESH, Int8, Int16, Int32, Int64, Message, 
 class TransactionLogValue(Message, api_key=0, versions=(0, 1), flexible=1):
     producer_id: Int64 = 0
     previous_producer_id: Annotated[Int64, tag(0, 1)] = -1
-    # latest producer ID sent to the producer for the given transactional id
+    # The latest producer ID sent to the producer for the given transactional id.
     next_producer_id: Annotated[Int64, tag(1, 1)] = -1
     producer_epoch: Int16 = 0
-    # producer epoch associated with the NextProducerId
+    # The producer epoch associated with the NextProducerId.
     next_producer_epoch: Annotated[Int16, tag(3, 1)] = -1
     transaction_timeout_ms: Int32 = 0
     transaction_status: Int8 = 0

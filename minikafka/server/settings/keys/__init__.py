@@ -1,1 +1,1 @@
-"""The declarations of all keys, by concept; `node` puts together those that a node reads."""
+"""The declarations of all keys, grouped by subject. `node` combines those that a node reads."""

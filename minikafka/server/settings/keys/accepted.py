@@ -1,11 +1,12 @@
-"""The keys of Kafka that minikafka takes without acting upon them, as a table in text.
+"""Parses the text tables of the Kafka keys that minikafka accepts but does not use.
 
-A `server.properties` may set them, they are validated and described like all others, and nothing
-reads them. They cost nothing at start: the table is read when such a key is given or described.
+A `server.properties` file may set these keys, and they are validated and described like all others.
+To keep startup fast, the tables are parsed only when such a key is set or described.
 
-Each entry is a line `key: type = default[, allowed][, dynamic]`, its documentation indented below.
-`allowed` is `1..`, `0..86400`, `one/of/these`, `~OF/ANY/CASE` or `non-empty`; a default of `null`
-is unset, no default is "". `relied_upon` is as in `declare`. A backslash continues a line.
+Each entry is a line of the form `key: type = default[, allowed][, dynamic]`, followed by its
+indented description. `allowed` is `1..`, `0..86400`, `one/of/these`, `~OF/ANY/CASE` or `non-empty`.
+The default `null` means unset, and an omitted default is the empty string. The flags `internal` and
+`relied_upon` mean the same as in `declare.setting`. A backslash continues a line.
 """
 
 from functools import cache
@@ -34,7 +35,7 @@ _KINDS: Final = {
 }
 _DYNAMIC: Final[dict[str, Dynamic]] = {"per-broker": "per-broker", "cluster-wide": "cluster-wide"}
 
-#: keys that older Kafkas had and 4.x has no more
+#: Keys of earlier Kafka versions that were removed in Kafka 4.
 REMOVED: Final = frozenset(
     {
         "broker.id.generation.enable",
@@ -54,14 +55,14 @@ REMOVED: Final = frozenset(
 
 @cache
 def accepted_settings() -> dict[str, Setting[Any]]:
-    """Key → declaration of every key that is only accepted."""
+    """Return the declarations of all accepted but unused keys, by key."""
     tables = (accepted_security.TABLE, accepted_coordinators.TABLE, accepted_operation.TABLE)
     found = (made for table in tables for made in read_table(table))
     return {made.key: made for made in found}
 
 
 def read_table(table: str) -> list[Setting[Any]]:
-    """The declarations that a table holds."""
+    """Parse a text table of settings into declarations."""
     made: list[Setting[Any]] = []
     for line in table.splitlines():
         if line.startswith(" "):
@@ -103,5 +104,5 @@ def _require_text(text: str) -> str | None:
 
 
 def is_removed(key: str) -> bool:
-    """Whether `key` belonged to a Kafka before 4.0, where it is gone with ZooKeeper or since."""
+    """Return whether `key` is a ZooKeeper setting or another key that was removed in Kafka 4."""
     return key.startswith("zookeeper.") or key in REMOVED

@@ -1,4 +1,4 @@
-"""Accepted keys of groups and coordinators. See `accepted`."""
+"""Keys of groups and coordinators that are accepted but not used. See `accepted` for the format."""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""Accepted keys of threads, metrics, quotas and tiered storage. See `accepted`."""
+"""Keys of threads, metrics, quotas and tiered storage that are accepted but not used.
+
+See `accepted` for the format.
+"""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Accepted keys of security: authorization, SASL, TLS. See `accepted`."""
+"""Security keys that are accepted but not used. See `accepted` for the format."""
 
 from typing import Final
 

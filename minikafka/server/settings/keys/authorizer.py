@@ -1,4 +1,4 @@
-"""Whether requests are judged by ACLs, and who stands above them (KIP-801)."""
+"""The settings that enable ACL authorization and define the super users (KIP-801)."""
 
 from typing import Final
 
@@ -9,7 +9,7 @@ STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAutho
 
 
 class AuthorizerSettings(Declared):
-    """They should be the same on all nodes of a cluster."""
+    """The authorizer's settings, which should be the same on all nodes of a cluster."""
 
     authorizer_class_name = setting(
         "authorizer.class.name",
@@ -36,12 +36,19 @@ class AuthorizerSettings(Declared):
 
 
 def super_users(settings: AuthorizerSettings) -> frozenset[str]:
-    """Each as `User:name`. Commas do not separate, for the names of certificates have them."""
+    """Return the super users as `User:name` strings.
+
+    The separator is a semicolon, because the subject names of certificates contain commas.
+    """
     return frozenset(each.strip() for each in settings.super_users.split(";")) - {""}
 
 
 def require_known_authorizer(settings: AuthorizerSettings) -> None:
-    """SettingError for what a node must not start with. As in Kafka, tools may read such a file."""
+    """Raise SettingError if the authorizer class is unsupported or a super user has no principal
+    type.
+
+    This check runs only when a node starts. As in Kafka, tools can still read such a file.
+    """
     name = settings.authorizer_class_name
     if not name:
         return

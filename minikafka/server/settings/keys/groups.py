@@ -1,4 +1,4 @@
-"""Consumer groups and their offsets: classic protocol, KIP-848, and the topic that holds them."""
+"""The settings of classic groups, consumer groups (KIP-848) and the offsets topic."""
 
 from minikafka.server.settings.declare import Declared, one_of_any_case, setting
 from minikafka.server.settings.kinds import INT, INT_MAX, LIST, LONG, SHORT, STRING
@@ -7,12 +7,10 @@ CONSUMER_ASSIGNOR_CLASSES = {
     "org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
     "org.apache.kafka.coordinator.group.assignor.RangeAssignor": "range",
 }
-"""Kafka's assignors may be named by their Java classes, too."""
+"""Maps the Java class names of Kafka's assignors, which are accepted too, to their short names."""
 
 
 class GroupSettings(Declared):
-    """Groups of both protocols, and offsets."""
-
     group_initial_rebalance_delay_ms = setting(
         "group.initial.rebalance.delay.ms",
         3000,

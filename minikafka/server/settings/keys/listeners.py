@@ -1,7 +1,8 @@
-"""Where a node listens, what it tells others about it, and what a connection may cost.
+"""The settings of a node's listeners, advertised addresses and connection limits.
 
-`listeners` names the sockets, `listener.security.protocol.map` says how each of them speaks, and
-`advertised.listeners` what clients are told (KIP-103). Listener names are upper case throughout.
+`listeners` defines the sockets, `listener.security.protocol.map` sets the security protocol of
+each, and `advertised.listeners` sets the addresses that clients receive (KIP-103). Listener names
+are always converted to uppercase.
 """
 
 from collections.abc import Mapping
@@ -25,7 +26,7 @@ SECURITY_PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 DEFAULT_PROTOCOL_MAP: Final = (
     "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"
 )
-#: ours, where Kafka sets no bound: all requests in memory together
+#: The default limit on the total size of requests in memory. Kafka has no limit by default.
 QUEUED_REQUEST_BYTES: Final = 256 * 1024 * 1024
 
 _HOST_LETTERS: Final = frozenset(
@@ -34,7 +35,7 @@ _HOST_LETTERS: Final = frozenset(
 
 
 class Listener(NamedTuple):
-    """One endpoint: `host` is "" when the file names none (all interfaces)."""
+    """One listener endpoint. An empty `host` means all interfaces."""
 
     name: str
     host: str
@@ -43,13 +44,13 @@ class Listener(NamedTuple):
 
     @property
     def address(self) -> str:
-        """`NAME://host:port` as in the file, IPv6 in brackets."""
+        """The listener in the form `NAME://host:port`, with an IPv6 address in brackets."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{self.name}://{host}:{self.port}"
 
 
 def parse_host_and_port(text: str) -> tuple[str, int] | None:
-    """`host:port`, `:port` or `[v6]:port`; None when it is none of them."""
+    """Parse `host:port`, `:port` or `[IPv6 address]:port`. Return None if the text is invalid."""
     host, colon, port = text.rpartition(":")
     digits = port.removeprefix("-")
     if not colon or not (digits.isascii() and digits.isdecimal()):
@@ -61,7 +62,10 @@ def parse_host_and_port(text: str) -> tuple[str, int] | None:
 
 
 def parse_listeners(text: str) -> tuple[Listener, ...]:
-    """`NAME://host:port,…`. The protocol is still "" for names that need the protocol map."""
+    """Parse a comma-separated list of `NAME://host:port`.
+
+    The security protocol is left empty unless the listener is named after a protocol.
+    """
     listeners = []
     for word in parse_list(text):
         name, slashes, rest = word.partition("://")
@@ -75,7 +79,7 @@ def parse_listeners(text: str) -> tuple[Listener, ...]:
 
 
 def listeners_text(listeners: tuple[Listener, ...]) -> str:
-    """The comma-joined form of a file."""
+    """Format listeners as the comma-separated list that a properties file would contain."""
     return ",".join(listener.address for listener in listeners)
 
 
@@ -83,7 +87,9 @@ LISTENERS: Final = Kind[tuple[Listener, ...]]("list", LIST_TYPE, parse_listeners
 
 
 def parse_protocol_map(text: str) -> dict[str, str]:
-    """`NAME:PROTOCOL,…` → name → protocol."""
+    """Parse a comma-separated list of `NAME:PROTOCOL` into a dict from listener name
+    to protocol.
+    """
     protocols = {}
     for word in parse_list(text):
         name, colon, protocol = word.rpartition(":")
@@ -98,7 +104,7 @@ def parse_protocol_map(text: str) -> dict[str, str]:
 
 
 def parse_overrides(text: str) -> Mapping[str, int]:
-    """`host:count,…` as host → count."""
+    """Parse a comma-separated list of `host:count` into a dict from host to connection limit."""
     overrides = {}
     for word in parse_list(text):
         host, _, count = word.rpartition(":")
@@ -117,7 +123,7 @@ OVERRIDES: Final = Kind[Mapping[str, int]](
 
 
 class ListenerSettings(Declared):
-    """Listeners, connections and the memory that requests may take."""
+    """The settings of listeners, connection limits and request memory."""
 
     listeners = setting(
         "listeners",

@@ -1,4 +1,4 @@
-"""Logs on disk: segments, retention, compaction, flushing, and the defaults of topics' configs."""
+"""The broker's settings for log segments, retention, compaction and flushing."""
 
 from typing import Final
 
@@ -11,13 +11,13 @@ CLEANUP_POLICIES: Final = ("compact", "delete")
 
 
 def gzip_level_reason(level: int) -> str | None:
-    """Why `level` is no gzip level, or None."""
+    """Return the reason why `level` is not a valid gzip level, or None if it is valid."""
     ok = level == -1 or 1 <= level <= 9
     return None if ok else "Value must be between 1 and 9 or equal to -1"
 
 
 class LogSettings(Declared):
-    """What a partition's log does, as far as its topic does not say otherwise."""
+    """The settings of partition logs. Most of them are defaults that a topic can override."""
 
     log_segment_bytes = setting(
         "log.segment.bytes",

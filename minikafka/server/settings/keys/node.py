@@ -1,4 +1,4 @@
-"""Every key that a node reads, declared by concept and put together here."""
+"""Combines the declarations of all keys that a node reads into one class."""
 
 from collections.abc import Mapping
 
@@ -32,9 +32,9 @@ class NodeSettings(
     ShareCoordinatorSettings,
     AuthorizerSettings,
 ):
-    """One attribute per key, dots as underscores."""
+    """All settings of a node. Each key is an attribute, with underscores in place of dots."""
 
-    #: what was given, key → text, with what `standalone` added; secrets included
+    #: The configured strings by key, including secrets and the values that `standalone` added.
     originals: dict[str, str]
-    #: what `KAFKA_OPTS` would tell a Java machine by -D, such as the path of the JAAS file
+    #: The Java system properties that `KAFKA_OPTS` sets with -D, such as the path of the JAAS file.
     system_properties: Mapping[str, str]

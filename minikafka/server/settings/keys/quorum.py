@@ -1,4 +1,4 @@
-"""The metadata quorum: its voters, the timing of elections, its log (KIP-595, 630, 853)."""
+"""The settings of the metadata quorum's voters, elections and log (KIP-595, KIP-630, KIP-853)."""
 
 from typing import Final, NamedTuple
 
@@ -8,7 +8,7 @@ from minikafka.server.settings.kinds import BOOLEAN, INT, LIST, LIST_TYPE, LONG,
 
 
 class Voter(NamedTuple):
-    """One member of a static quorum."""
+    """The id and address of one controller in a static quorum."""
 
     id: int
     host: str
@@ -16,7 +16,7 @@ class Voter(NamedTuple):
 
 
 def parse_voters(text: str) -> tuple[Voter, ...]:
-    """`id@host:port,…`"""
+    """Parse a comma-separated list of `id@host:port`. Raises ValueError for an invalid entry."""
     voters = []
     for word in parse_list(text):
         voter_id, at, rest = word.partition("@")
@@ -30,7 +30,7 @@ def parse_voters(text: str) -> tuple[Voter, ...]:
 
 
 def voters_text(voters: tuple[Voter, ...]) -> str:
-    """The comma-joined form of a file."""
+    """Format voters as the comma-separated list that a properties file would contain."""
     return ",".join(f"{voter.id}@{voter.host}:{voter.port}" for voter in voters)
 
 
@@ -45,8 +45,6 @@ def _address_reason(addresses: tuple[str, ...]) -> str | None:
 
 
 class QuorumSettings(Declared):
-    """The quorum of controllers and its log."""
-
     controller_quorum_voters = setting(
         "controller.quorum.voters",
         (),

@@ -1,4 +1,4 @@
-"""Replicas: how followers fetch, when they fall out of sync, what a consumer's fetch may take."""
+"""The settings for replication, in-sync replicas and fetch limits."""
 
 from minikafka.server.settings.declare import Declared, optional, setting
 from minikafka.server.settings.kinds import BOOLEAN, INT, LONG, LONG_MAX, STRING
@@ -7,13 +7,13 @@ RACK_AWARE = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 def _selector_reason(name: str) -> str | None:
-    """There are no plug-ins here."""
+    """Return an error message unless `name` is the built-in replica selector. Plugins are not
+    supported.
+    """
     return None if name == RACK_AWARE else f"Class {name} could not be found."
 
 
 class ReplicationSettings(Declared):
-    """Fetching and replication."""
-
     min_insync_replicas = setting(
         "min.insync.replicas",
         1,

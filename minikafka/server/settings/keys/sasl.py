@@ -1,4 +1,4 @@
-"""The keys of SASL and of delegation tokens, and the Java classes that settings may name.
+"""The settings of SASL and delegation tokens, and the Java class names that they accept.
 
 Each `sasl.…` key may have the prefix `listener.name.NAME.` or `listener.name.NAME.MECHANISM.`.
 """
@@ -18,7 +18,8 @@ _URL_KEYS: Final = {
     JWT_RETRIEVER: "sasl.oauthbearer.token.endpoint.url",
 }
 
-#: by key, Kafka's own classes whose work is done here; the package is left out
+#: For each key, the Kafka classes that minikafka implements itself, without the `JAVA_PACKAGE`
+#: prefix.
 _KNOWN_CLASSES: Final = {
     "principal.builder.class": ("authenticator.DefaultKafkaPrincipalBuilder",),
     "sasl.server.callback.handler.class": (
@@ -51,7 +52,7 @@ _KNOWN_CLASSES: Final = {
 
 
 def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
-    """SettingError for a class that would decide who gets in, and that is not known here."""
+    """Raise SettingError if an authentication setting names a Java class that is not built in."""
     known = [JAVA_PACKAGE + short for short in _KNOWN_CLASSES.get(unprefixed_key, ())]
     if known and name not in known:
         reason = f"Java classes cannot be loaded here. Built in: {', '.join(known)}"
@@ -59,14 +60,18 @@ def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
 
 
 def system_properties(environ: Mapping[str, str]) -> dict[str, str]:
-    """What `KAFKA_OPTS` sets by `-Dname=value`; Kafka's scripts split it at blanks."""
+    """Extract the `-Dname=value` options from `KAFKA_OPTS`, splitting at spaces as Kafka's scripts
+    do.
+    """
     words = (word.strip("\"'") for word in environ.get("KAFKA_OPTS", "").split())
     pairs = (word[2:].partition("=") for word in words if word.startswith("-D"))
     return {name: value.strip("\"'") for name, _, value in pairs}
 
 
 def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str]) -> None:
-    """SettingError for the address of an OAuth provider that `KAFKA_OPTS` does not allow."""
+    """Raise SettingError if an OAuth endpoint that is in use is not on the allow list in
+    `KAFKA_OPTS`.
+    """
     classes = {value.strip() for value in values.values()}
     used = tuple(key for name, key in _URL_KEYS.items() if name in classes)
     allowed = properties.get(_ALLOWED_URLS, "").split(",")
@@ -76,7 +81,9 @@ def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str
 
 
 class SaslSettings(Declared):
-    """Who may log in and how, and how this node logs in to others."""
+    """The settings that control how clients authenticate, and how this node authenticates to other
+    nodes.
+    """
 
     sasl_enabled_mechanisms = setting(
         "sasl.enabled.mechanisms",

@@ -1,4 +1,4 @@
-"""The node itself: its roles and id, its directories, its life with the controller, topic rules."""
+"""The general settings of a node: roles, id, directories, registration and topic creation."""
 
 from typing import Final
 
@@ -24,8 +24,6 @@ ROLES: Final = Kind[frozenset[str]](
 
 
 class ServerSettings(Declared):
-    """Identity, directories, registration, topics."""
-
     process_roles = filled(
         "process.roles",
         kind=ROLES,

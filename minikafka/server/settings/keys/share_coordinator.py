@@ -1,12 +1,10 @@
-"""The share coordinator, and the topic that holds the progress of share groups."""
+"""The settings of the share coordinator and its topic `__share_group_state` (KIP-932)."""
 
 from minikafka.server.settings.declare import Declared, setting
 from minikafka.server.settings.kinds import INT, SHORT
 
 
 class ShareCoordinatorSettings(Declared):
-    """`__share_group_state` (KIP-932)."""
-
     share_coordinator_state_topic_num_partitions = setting(
         "share.coordinator.state.topic.num.partitions",
         50,

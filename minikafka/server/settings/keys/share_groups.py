@@ -1,11 +1,13 @@
-"""Share groups (KIP-932): members, and the locks and deliveries of their records."""
+"""The broker's settings for share groups (KIP-932): membership, record locks and
+delivery limits.
+"""
 
 from minikafka.server.settings.declare import Declared, setting
 from minikafka.server.settings.kinds import INT
 
 
 class ShareGroupSettings(Declared):
-    """The defaults of share groups, and the limits of their own configs."""
+    """The defaults for share groups, and the limits within which a group can override them."""
 
     group_share_session_timeout_ms = setting(
         "group.share.session.timeout.ms",

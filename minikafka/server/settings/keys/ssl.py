@@ -1,4 +1,4 @@
-"""The keys of TLS. Each may have the prefix `listener.name.NAME.`, and is then that listener's."""
+"""The TLS settings. With the prefix `listener.name.NAME.`, a key applies to that listener only."""
 
 from collections.abc import Mapping
 
@@ -11,7 +11,7 @@ def _secret(key: str, doc: str) -> Setting[str | None]:
 
 
 class SslSettings(Declared):
-    """Stores, what is asked of clients, and what is offered to them."""
+    """The settings for key stores, trust stores, client authentication, protocols and ciphers."""
 
     ssl_keystore_location = optional(
         "ssl.keystore.location",
@@ -94,9 +94,11 @@ class SslSettings(Declared):
 
 
 def require_whole_pem(values: Mapping[str, str]) -> None:
-    """SettingError for PEM that was pasted into a file without continuing its lines.
+    """Raise SettingError for a multi-line PEM value that lacks line continuations in the properties
+    file.
 
-    The other lines have become unknown keys, and the warnings of those would print a private key.
+    The remaining lines would be parsed as unknown keys, and the warnings about them would print a
+    private key.
     """
     for key, text in values.items():
         if "ssl." in key and text.count("-----BEGIN ") > text.count("-----END "):

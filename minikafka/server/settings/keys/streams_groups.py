@@ -1,11 +1,11 @@
-"""Streams groups (KIP-1071): members and standby tasks."""
+"""The broker's settings for streams groups (KIP-1071): membership and standby tasks."""
 
 from minikafka.server.settings.declare import Declared, setting
 from minikafka.server.settings.kinds import INT, INT_MAX
 
 
 class StreamsGroupSettings(Declared):
-    """The defaults of streams groups, and the limits of their own configs."""
+    """The defaults for streams groups, and the limits within which a group can override them."""
 
     group_streams_session_timeout_ms = setting(
         "group.streams.session.timeout.ms",

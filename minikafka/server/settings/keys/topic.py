@@ -1,7 +1,8 @@
-"""The keys of a topic.
+"""The declarations of the topic configs.
 
-Each has at most one broker key as its default (`synonyms`), under another name for most of them:
-`retention.ms` is `log.retention.ms` of the broker, which itself may come from `…hours`.
+Each topic key takes its default from at most one broker key (`synonyms`), which usually has a
+different name. For example, `retention.ms` defaults to `log.retention.ms`, which in turn can come
+from `log.retention.hours`.
 """
 
 from typing import Final
@@ -35,7 +36,9 @@ POLICIES: Final = Kind[frozenset[str]](
 
 
 def throttled_replicas_reason(replicas: tuple[str, ...]) -> str | None:
-    """`*`, or partition:broker pairs; None when `replicas` are."""
+    """Return None if `replicas` is empty, `*` or a list of partition:broker pairs, or else an error
+    message.
+    """
     if replicas in ((), ("*",)):
         return None
     pairs = [replica.partition(":") for replica in replicas]
@@ -45,7 +48,7 @@ def throttled_replicas_reason(replicas: tuple[str, ...]) -> str | None:
 
 
 class TopicKeys(Declared):
-    """The declarations; `topic.TopicSettings` holds the values."""
+    """The declarations of all topic keys. The subclass `TopicSettings` resolves their values."""
 
     cleanup_policy = setting(
         "cleanup.policy",

@@ -1,12 +1,10 @@
-"""Producer ids and transactions: expiry, time limits, and the topic that holds their state."""
+"""The settings of idempotent producers, transactions and the topic `__transaction_state`."""
 
 from minikafka.server.settings.declare import Declared, setting
 from minikafka.server.settings.kinds import BOOLEAN, INT, SHORT
 
 
 class TransactionSettings(Declared):
-    """Idempotent and transactional producers."""
-
     producer_id_expiration_ms = setting(
         "producer.id.expiration.ms",
         86400000,
