@@ -18,7 +18,7 @@ from minikafka.protocol.catalogue import message_classes
 from minikafka.protocol.types import Message
 
 _API_HEAD = """\
-| key | api | versions | flexible | broker | controller | |
+| key | api | versions | flexible | broker | controller | notes |
 |---|---|---|---|---|---|---|
 """
 _RECORD_HEAD = """\

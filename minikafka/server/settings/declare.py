@@ -54,7 +54,6 @@ class Setting(Generic[T]):
         "default",
         "doc",
         "dynamic",
-        "hostile",
         "internal",
         "key",
         "kind",
@@ -76,7 +75,6 @@ class Setting(Generic[T]):
     check: Callable[[Any], str | None] | None
     dynamic: Dynamic | None
     sensitive: bool
-    hostile: tuple[Any, ...] | None
     synonyms: tuple[str, ...]
     required: bool
     internal: bool
@@ -174,7 +172,6 @@ def setting(
     check: Callable[[T], str | None] | None = None,
     dynamic: Dynamic | None = None,
     sensitive: bool = False,
-    hostile: tuple[T, ...] | None = None,
     synonyms: tuple[str, ...] = (),
     required: bool = False,
     internal: bool = False,
@@ -216,7 +213,6 @@ def setting(
     made.check = check
     made.dynamic = dynamic
     made.sensitive = sensitive
-    made.hostile = hostile
     made.synonyms = synonyms
     made.required = required
     made.internal = internal

@@ -18,48 +18,54 @@ from minikafka.server.settings.keys.accepted import read_table
 
 _GROUP_TABLE: Final = """\
 consumer.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this consumer group.
 consumer.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this consumer group send heartbeats.
 consumer.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this consumer group that has sent no heartbeat for this
+    long.
 share.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this share group.
 share.auto.offset.reset: string = latest
-    Where a share group begins: earliest, latest, or by_duration:PnDTnHnMn.nS before now.
+    Where a share group starts reading a partition for the first time: earliest, latest, or
+    by_duration:PnDTnHnMn.nS for that long ago.
 share.delivery.count.limit: int = 5, 2..
-    How often a record is offered before it is given up.
+    How many times a record is delivered to this share group before the broker gives up and archives
+    the record.
 share.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this share group send heartbeats.
 share.isolation.level: string = read_uncommitted, read_committed/read_uncommitted
-    Whether the group sees records of open and aborted transactions.
+    Whether the group receives records of open and aborted transactions (read_uncommitted) or not
+    (read_committed).
 share.partition.max.record.locks: int = 2000, 100..
-    Records of a partition that may be handed out at a time.
+    The maximum number of records per partition that can be in flight for this share group.
 share.record.lock.duration.ms: int = 30000, 1000..
-    How long a record is handed out before another member may have it.
+    How long a member of this share group holds a record before the record can be delivered again.
 share.renew.acknowledge.enable: boolean = true
-    Whether a member may hold a record for longer by renewing.
+    Whether a member can renew the lock on a record to process it for longer.
 share.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this share group that has sent no heartbeat for this long.
 streams.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this streams group.
 streams.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this streams group send heartbeats.
 streams.initial.rebalance.delay.ms: int = 3000, 0..
-    How long the first rebalance of an empty group waits for more members.
+    How long the coordinator waits for more members before the first rebalance of this streams
+    group.
 streams.num.standby.replicas: int = 0, 0..
-    Standby copies of each task.
+    The number of standby copies of each task in this streams group.
 streams.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this streams group that has sent no heartbeat for this long.
 """
 
 _METRICS_TABLE: Final = """\
 interval.ms: int = 300000
-    How often a matching client pushes its metrics.
+    How often a matching client pushes its metrics. The value must be between 100 and 3600000.
 match: list =
-    Which clients: NAME=PATTERN pairs, all of which must match.
+    The NAME=PATTERN pairs that select the clients of this subscription. A client must match all of
+    them.
 metrics: list =
-    Prefixes of the names of the metrics that are pushed. *: all.
+    The name prefixes of the metrics that the clients push. Use * for all metrics.
 """
 
 _MATCHABLE: Final = frozenset(

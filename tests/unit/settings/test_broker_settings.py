@@ -108,14 +108,6 @@ def test_every_default_is_valid() -> None:
             assert declared.parse(declared.default_text) == declared.default, declared.key
 
 
-def test_hostile_values_are_values() -> None:
-    for declared in BrokerSettings.declarations.values():
-        for value in declared.hostile or ():
-            text = declared.text(value)
-            assert text is not None
-            assert declared.parse(text) == value, declared.key
-
-
 def test_times_are_filled_from_coarser_units() -> None:
     settings = BrokerSettings.parse(
         {"log.retention.hours": "1", "log.roll.hours": "2", "log.roll.jitter.hours": "3"}

@@ -4,35 +4,38 @@ from typing import Final
 
 TABLE: Final = """\
 group.coordinator.threads: int = 4, 1..
-    Kafka's threads of the group coordinator. There are none here.
+    The number of threads of Kafka's group coordinator. minikafka uses its event loop instead.
 group.coordinator.background.threads: int = 2, 1..
-    Kafka's threads for regular expressions and assignments. There are none here.
+    The number of threads with which Kafka resolves regular expressions and computes assignments.
+    minikafka uses its event loop instead.
 group.coordinator.append.linger.ms: int = -1, -1..
-    How long the group coordinator gathers records before it writes. -1: as the load suggests.
+    How long Kafka's group coordinator collects records before it writes them. -1 adapts the time to
+    the load.
 group.coordinator.cached.buffer.max.bytes: int = 1048588, 524288.., cluster-wide
-    The largest write buffer that the group coordinator keeps for another use.
+    The size of the largest write buffer that Kafka's group coordinator keeps for reuse.
 offsets.load.buffer.size: int = 5242880, 1..
-    Bytes that are read at a time while groups are loaded.
+    The number of bytes that Kafka reads at a time when it loads groups and offsets.
 transaction.state.log.load.buffer.size: int = 5242880, 1..
-    Bytes that are read at a time while transactions are loaded.
+    The number of bytes that Kafka reads at a time when it loads transactions.
 group.share.assignors: list = simple, non-empty, \
 simple/org.apache.kafka.coordinator.group.assignor.SimpleAssignor
-    The assignor of share groups. There is only this one.
+    The assignor of share groups. Only the simple assignor exists.
 share.coordinator.threads: int = 1, 1..
-    Kafka's threads of the share coordinator. There are none here.
+    The number of threads of Kafka's share coordinator. minikafka uses its event loop instead.
 share.coordinator.append.linger.ms: int = -1, -1..
-    How long the share coordinator gathers records before it writes. -1: as the load suggests.
+    How long Kafka's share coordinator collects records before it writes them. -1 adapts the time to
+    the load.
 share.coordinator.cached.buffer.max.bytes: int = 1048588, 524288.., cluster-wide
-    The largest write buffer that the share coordinator keeps for another use.
+    The size of the largest write buffer that Kafka's share coordinator keeps for reuse.
 share.coordinator.load.buffer.size: int = 5242880, 1..
-    Bytes that are read at a time while share states are loaded.
+    The number of bytes that Kafka reads at a time when it loads share state.
 group.consumer.regex.refresh.interval.ms: int = 600000, 10000.., internal
-    How often regular expressions of subscriptions are resolved anew. Here they are within about ten
-    seconds of a change of topics or ACLs.
+    How often Kafka re-evaluates regular expression subscriptions. minikafka does so within about
+    ten seconds of a change to topics or ACLs.
 group.share.initialize.retry.interval.ms: int = 30000, 1.., internal
-    The pause before a share state that was not initialized is tried again. Here the next
-    heartbeat does that.
+    How long Kafka waits before it retries initializing a share partition. minikafka retries with
+    the next heartbeat.
 group.share.persister.class.name: string = \
 org.apache.kafka.server.share.persister.DefaultStatePersister, internal
-    The Java class that keeps share states. Java classes cannot be loaded here.
+    The Java class that stores share state. minikafka cannot load Java classes.
 """

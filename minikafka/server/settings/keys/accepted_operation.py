@@ -7,120 +7,125 @@ from typing import Final
 
 TABLE: Final = """\
 num.network.threads: int = 3, 1.., cluster-wide
-    Kafka's threads that read and write sockets. One event loop does that here.
+    The number of threads with which Kafka reads and writes sockets. minikafka uses one event loop
+    instead.
 num.io.threads: int = 8, 1.., cluster-wide
-    Kafka's threads that handle requests. One event loop does that here.
+    The number of threads with which Kafka handles requests. minikafka uses one event loop instead.
 background.threads: int = 10, 1.., cluster-wide
-    Kafka's threads for all other work. One event loop does that here.
+    The number of threads for Kafka's background tasks. minikafka uses one event loop instead.
 num.replica.alter.log.dirs.threads: int = null
-    Kafka's threads that move replicas between directories.
+    The number of threads with which Kafka moves replicas between log directories.
 delete.records.purgatory.purge.interval.requests: int = 1
-    How often Kafka sweeps waiting DeleteRecords. Nothing to sweep here.
+    How often Kafka cleans up its list of delayed DeleteRecords requests. minikafka needs no such
+    cleanup.
 fetch.purgatory.purge.interval.requests: int = 1000
-    How often Kafka sweeps waiting fetches. Nothing to sweep here.
+    How often Kafka cleans up its list of delayed Fetch requests. minikafka needs no such cleanup.
 producer.purgatory.purge.interval.requests: int = 1000
-    How often Kafka sweeps waiting produces. Nothing to sweep here.
+    How often Kafka cleans up its list of delayed Produce requests. minikafka needs no such cleanup.
 share.fetch.purgatory.purge.interval.requests: int = 1000
-    How often Kafka sweeps waiting share fetches. Nothing to sweep here.
+    How often Kafka cleans up its list of delayed ShareFetch requests. minikafka needs no such
+    cleanup.
 log.cleaner.io.buffer.size: int = 524288, 0.., cluster-wide
-    Memory for the cleaner's reads and writes.
+    The memory in bytes for the read and write buffers of Kafka's log cleaner.
 kafka.metrics.polling.interval.secs: int = 10, 1..
-    How often metrics reporters are called.
+    How often Kafka calls the reporters in kafka.metrics.reporters.
 kafka.metrics.reporters: list =, relied_upon
-    Java metrics reporters. Java classes cannot be loaded here.
+    The Java classes that report Kafka's metrics. minikafka cannot load Java classes.
 metric.reporters: list = org.apache.kafka.common.metrics.JmxReporter, cluster-wide, relied_upon
-    Java metrics reporters. Java classes cannot be loaded here.
+    The Java classes that report Kafka's metrics. minikafka cannot load Java classes.
 metrics.num.samples: int = 2, 1..
-    Samples from which a metric is computed.
+    The number of samples from which Kafka computes a metric.
 metrics.recording.level: string = INFO
-    How detailed metrics are recorded.
+    The level of detail at which Kafka records metrics.
 metrics.sample.window.ms: long = 30000, 1..
-    The time that a sample covers.
+    The length of each sample from which Kafka computes a metric.
 telemetry.max.bytes: int = 1048576, 1..
-    The largest push of client metrics (KIP-714).
+    The size limit for the metrics that a client pushes in one request (KIP-714).
 client.quota.callback.class: class = null
-    A Java class that sets quotas. Java classes cannot be loaded here.
+    A Java class that computes client quotas. minikafka cannot load Java classes.
 follower.fetch.last.tiered.offset.enable: boolean = false, cluster-wide
-    Tiered storage: an empty follower begins behind what is tiered.
+    Whether an empty follower starts replicating after the last offset in tiered storage.
 log.local.retention.bytes: long = -2, -2.., cluster-wide
-    Tiered storage: bytes of a log that stay on local disks. -2: log.retention.bytes.
+    With tiered storage, how many bytes of a partition stay on local disk. -2 means
+    log.retention.bytes.
 log.local.retention.ms: long = -2, -2.., cluster-wide
-    Tiered storage: how long a log stays on local disks. -2: log.retention.ms.
+    With tiered storage, how long segments stay on local disk. -2 means log.retention.ms.
 remote.fetch.max.wait.ms: int = 500, 1.., cluster-wide
-    Tiered storage: how long a fetch may wait for remote data.
+    How long a fetch waits for data from tiered storage.
 remote.list.offsets.request.timeout.ms: long = 30000, 1.., cluster-wide
-    Tiered storage: how long ListOffsets may wait for remote data.
+    How long ListOffsets waits for data from tiered storage.
 remote.log.index.file.cache.total.size.bytes: long = 1073741824, 1.., cluster-wide
-    Tiered storage: the local cache of remote indexes.
+    The size of the local cache for index files from tiered storage.
 remote.log.manager.copier.thread.pool.size: int = 10, 1.., cluster-wide
-    Tiered storage: threads that copy segments.
+    The number of threads that copy segments to tiered storage.
 remote.log.manager.copy.max.bytes.per.second: long = 9223372036854775807, 1.., cluster-wide
-    Tiered storage: the rate at which segments are copied.
+    The limit on the rate at which segments are copied to tiered storage.
 remote.log.manager.copy.quota.window.num: int = 11, 1..
-    Tiered storage: samples of that rate.
+    The number of samples for the rate of copying to tiered storage.
 remote.log.manager.copy.quota.window.size.seconds: int = 1, 1..
-    Tiered storage: the time that such a sample covers.
+    The length of each sample for the rate of copying to tiered storage.
 remote.log.manager.expiration.thread.pool.size: int = 10, 1.., cluster-wide
-    Tiered storage: threads that delete expired remote segments.
+    The number of threads that delete expired segments from tiered storage.
 remote.log.manager.fetch.max.bytes.per.second: long = 9223372036854775807, 1.., cluster-wide
-    Tiered storage: the rate at which remote data is read.
+    The limit on the rate at which data is read from tiered storage.
 remote.log.manager.fetch.quota.window.num: int = 11, 1..
-    Tiered storage: samples of that rate.
+    The number of samples for the rate of reading from tiered storage.
 remote.log.manager.fetch.quota.window.size.seconds: int = 1, 1..
-    Tiered storage: the time that such a sample covers.
+    The length of each sample for the rate of reading from tiered storage.
 remote.log.manager.follower.thread.pool.size: int = 2, 1.., cluster-wide
-    Tiered storage: threads for partitions that are followed.
+    The number of threads for the tiered storage tasks of follower replicas.
 remote.log.manager.task.interval.ms: long = 30000, 1..
-    Tiered storage: how often there is something to copy or delete.
+    How often Kafka checks for segments to copy to or delete from tiered storage.
 remote.log.manager.thread.pool.size: int = 2, 1..
-    Tiered storage: threads altogether.
+    The general size of the thread pool for tiered storage tasks.
 remote.log.metadata.custom.metadata.max.bytes: int = 128, 0..
-    Tiered storage: the plugin's own metadata of a segment.
+    The size limit for the metadata that a tiered storage plugin attaches to a segment.
 remote.log.metadata.manager.class.name: string = \
 org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager, non-empty
-    Tiered storage: the Java class that keeps its metadata.
+    The Java class that stores the metadata of tiered storage.
 remote.log.metadata.manager.class.path: string = null
-    Tiered storage: where that class is.
+    The class path of the tiered storage metadata manager.
 remote.log.metadata.manager.impl.prefix: string = rlmm.config., non-empty
-    Tiered storage: the prefix of that class's own keys.
+    The prefix of the keys that are passed to the tiered storage metadata manager.
 remote.log.metadata.manager.listener.name: string = null, non-empty
-    Tiered storage: the listener that class connects to.
+    The listener to which the tiered storage metadata manager connects.
 remote.log.reader.max.pending.tasks: int = 100, 1..
-    Tiered storage: reads that may wait.
+    The maximum number of queued reads from tiered storage.
 remote.log.reader.threads: int = 10, 1.., cluster-wide
-    Tiered storage: threads that read remote data.
+    The number of threads that read from tiered storage.
 remote.log.storage.manager.class.name: string = null, non-empty
-    Tiered storage: the Java class that stores segments.
+    The Java class that stores segments in tiered storage.
 remote.log.storage.manager.class.path: string = null
-    Tiered storage: where that class is.
+    The class path of the tiered storage plugin.
 remote.log.storage.manager.impl.prefix: string = rsm.config., non-empty
-    Tiered storage: the prefix of that class's own keys.
+    The prefix of the keys that are passed to the tiered storage plugin.
 remote.log.index.file.cache.ttl.ms: long = 900000, -1.., internal
-    Tiered storage: how long remote indexes stay in that cache.
+    How long index files from tiered storage stay in the local cache.
 remote.log.manager.task.retry.backoff.ms: long = 500, 1.., internal
-    Tiered storage: the first pause after a failed copy.
+    The initial delay before a failed copy to tiered storage is retried.
 remote.log.manager.task.retry.backoff.max.ms: long = 30000, 1.., internal
-    Tiered storage: the longest pause after a failed copy.
+    The longest delay before a failed copy to tiered storage is retried.
 remote.log.manager.task.retry.jitter: double = 0.2, 0..0.5, internal
-    Tiered storage: the part by which such a pause varies.
+    The fraction by which the retry delay for tiered storage varies randomly.
 controller.performance.sample.period.ms: long = 60000, 100.., internal
     How often Kafka's controller logs how long its events took.
 controller.performance.always.log.threshold.ms: long = 2000, 0.., internal
-    Events of Kafka's controller that take longer are always logged.
+    Kafka's controller logs every event that takes longer than this.
 internal.metadata.delete.delay.millis: long = 60000, internal
-    How long deleted files of the metadata log stay on disk.
+    How long Kafka keeps the deleted files of the metadata log on disk.
 internal.metadata.log.segment.bytes: int = null, internal
-    A segment size of the metadata log below the least one; for Kafka's own tests.
+    A segment size for the metadata log that may be below the normal minimum. Kafka uses it in its
+    own tests.
 internal.metadata.max.batch.size.in.bytes: int = 8388608, internal
-    The largest batch of the metadata log; for Kafka's own tests.
+    The size limit for a batch in the metadata log. Kafka uses it in its own tests.
 server.max.startup.time.ms: long = 9223372036854775807, 0.., internal
-    How long Kafka's start may take.
+    The time limit for the startup of a Kafka node.
 unclean.leader.election.interval.ms: long = 300000, 1.., internal
-    How often Kafka looks for partitions that may have an unclean leader.
+    How often Kafka checks for partitions that need an unclean leader election.
 unstable.api.versions.enable: boolean = false, internal
-    Whether versions of APIs that are not released are offered. There are none here.
+    Whether Kafka offers unreleased API versions. minikafka offers none.
 unstable.feature.versions.enable: boolean = false, internal
-    Whether levels of features that are not released are offered. There are none here.
+    Whether Kafka offers unreleased feature levels. minikafka offers none.
 remote.log.storage.system.enable: boolean = false, relied_upon
-    Tiered storage altogether. minikafka has none.
+    Whether the broker enables tiered storage. minikafka has no tiered storage.
 """

@@ -5,85 +5,90 @@ from typing import Final
 TABLE: Final = """\
 principal.builder.class: class = \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per-broker
-    What derives principals from connections. Any class but Kafka's own ends the start.
+    The class that derives a principal from a connection. The node fails at startup unless it is one
+    of Kafka's built-in classes.
 security.providers: string = null, relied_upon
-    Java security providers. They mean nothing here.
+    Additional Java security providers. They do not apply to minikafka.
 sasl.client.callback.handler.class: class = null
-    What supplies credentials. Any class but Kafka's own ends the start.
+    The class that supplies this node's SASL credentials. The node fails at startup unless it is one
+    of Kafka's built-in classes.
 sasl.login.class: class = null
-    What logs in. Any class but Kafka's own ends the start.
+    The class that performs this node's SASL login. The node fails at startup unless it is one of
+    Kafka's built-in classes.
 sasl.login.connect.timeout.ms: int = null
-    How long to wait for a connection to the OAuth provider.
+    How long Kafka waits for a connection to the OAuth provider.
 sasl.login.read.timeout.ms: int = null
-    How long to wait for an answer of the OAuth provider.
+    How long Kafka waits for a response from the OAuth provider.
 sasl.login.refresh.buffer.seconds: short = 300, per-broker
-    A credential is renewed at least so long before it expires.
+    Kafka renews its credential at least this long before the credential expires.
 sasl.login.refresh.min.period.seconds: short = 60, per-broker
-    A credential is renewed at most so often.
+    The shortest time between two renewals of Kafka's credential.
 sasl.login.refresh.window.factor: double = 0.8, per-broker
-    The part of a credential's life after which it is renewed.
+    The fraction of a credential's lifetime after which Kafka renews it.
 sasl.login.refresh.window.jitter: double = 0.05, per-broker
-    The part of a credential's life by which that moment varies.
+    The fraction of a credential's lifetime by which the renewal time varies randomly.
 sasl.login.retry.backoff.ms: long = 100
-    The first pause between attempts to reach the OAuth provider.
+    The initial delay between Kafka's attempts to reach the OAuth provider.
 sasl.login.retry.backoff.max.ms: long = 10000
-    The longest pause between attempts to reach the OAuth provider.
+    The longest delay between Kafka's attempts to reach the OAuth provider.
 sasl.kerberos.service.name: string = null, per-broker
-    The Kerberos service under which Kafka runs.
+    The Kerberos service name under which Kafka runs.
 sasl.kerberos.kinit.cmd: string = /usr/bin/kinit, per-broker
-    The path of kinit.
+    The path of the Kerberos command kinit.
 sasl.kerberos.min.time.before.relogin: long = 60000, per-broker
-    The shortest time between two Kerberos logins, in ms.
+    The shortest time between two Kerberos logins, in milliseconds.
 sasl.kerberos.principal.to.local.rules: list = DEFAULT, per-broker
-    Rules that shorten Kerberos principals to user names.
+    The rules that map Kerberos principals to user names.
 sasl.kerberos.ticket.renew.jitter: double = 0.05, per-broker
-    The share of chance in the time at which a ticket is renewed.
+    The fraction by which the renewal time of a Kerberos ticket varies randomly.
 sasl.kerberos.ticket.renew.window.factor: double = 0.8, per-broker
-    The part of a ticket's life after which it is renewed.
+    The fraction of a Kerberos ticket's lifetime after which Kafka renews it.
 sasl.oauthbearer.assertion.algorithm: string = RS256, ~ES256/RS256
-    How client assertions are signed.
+    The algorithm with which Kafka signs OAuth client assertions.
 sasl.oauthbearer.assertion.claim.aud: string = null
-    The aud claim of client assertions.
+    The audience (aud) claim of OAuth client assertions.
 sasl.oauthbearer.assertion.claim.exp.seconds: int = 300, 0..86400
-    How long a client assertion is valid.
+    How long an OAuth client assertion is valid.
 sasl.oauthbearer.assertion.claim.iss: string = null
-    The iss claim of client assertions.
+    The issuer (iss) claim of OAuth client assertions.
 sasl.oauthbearer.assertion.claim.jti.include: boolean = false
-    Whether client assertions carry a unique jti claim.
+    Whether each OAuth client assertion has a unique id (jti) claim.
 sasl.oauthbearer.assertion.claim.nbf.seconds: int = 60, 0..3600
-    Since how many seconds a new client assertion is valid.
+    How many seconds in the past the validity of a new OAuth client assertion starts.
 sasl.oauthbearer.assertion.claim.sub: string = null
-    The sub claim of client assertions.
+    The subject (sub) claim of OAuth client assertions.
 sasl.oauthbearer.assertion.file: string = null
-    A file with a finished client assertion.
+    A file that contains an already signed OAuth client assertion.
 sasl.oauthbearer.assertion.private.key.file: string = null
-    The key that signs client assertions, a PEM file.
+    The PEM file with the private key that signs OAuth client assertions.
 sasl.oauthbearer.assertion.private.key.passphrase: password = null
-    The passphrase of that key.
+    The passphrase of the private key that signs OAuth client assertions.
 sasl.oauthbearer.assertion.template.file: string = null
-    A file with claims and headers of client assertions.
+    A file with additional claims and headers for OAuth client assertions.
 sasl.oauthbearer.jwt.retriever.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
-    What gets tokens. Any class but Kafka's own ends the start.
+    The class that fetches OAuth tokens. The node fails at startup unless it is one of Kafka's
+    built-in classes.
 sasl.oauthbearer.jwt.validator.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
-    What checks tokens. Any class but Kafka's own ends the start.
+    The class that validates OAuth tokens. The node fails at startup unless it is one of Kafka's
+    built-in classes.
 sasl.oauthbearer.scope.claim.name: string = scope
-    The claim that holds the scope.
+    The name of the token claim that contains the scope.
 ssl.engine.factory.class: class = null, per-broker
-    A Java class that makes TLS engines. Java classes cannot be loaded here.
+    A Java class that creates TLS engines. minikafka cannot load Java classes.
 ssl.keymanager.algorithm: string = SunX509, per-broker
-    Java's key manager. It means nothing here.
+    The algorithm of Java's key manager. It does not apply to minikafka.
 ssl.keystore.type: string = JKS, per-broker
-    The format of the key store. Here its content tells it.
+    The format of the key store. minikafka detects the format from the file's content.
 ssl.protocol: string = TLSv1.3, per-broker
-    Java's kind of TLS context. The versions on offer are those of ssl.enabled.protocols.
+    The type of Java's TLS context. minikafka offers the versions in ssl.enabled.protocols.
 ssl.provider: string = null, per-broker
-    Java's TLS provider. It means nothing here.
+    The name of Java's TLS provider. It does not apply to minikafka.
 ssl.secure.random.implementation: string = null, per-broker
-    Java's random source for TLS. It means nothing here.
+    Java's random number generator for TLS. It does not apply to minikafka.
 ssl.trustmanager.algorithm: string = PKIX, per-broker
-    Java's trust manager. It means nothing here.
+    The algorithm of Java's trust manager. It does not apply to minikafka.
 ssl.truststore.type: string = JKS, per-broker
-    The format of the trust store. Here its content tells it.
+    The format of the trust store. minikafka detects the format from the file's content.
 """

@@ -15,23 +15,23 @@ class AuthorizerSettings(Declared):
         "authorizer.class.name",
         "",
         kind=STRING,
-        doc=f"{STANDARD_AUTHORIZER}: every request needs its rights. Empty: everybody may do "
-        "everything. Any other class ends the start.",
+        doc=f"Set this to {STANDARD_AUTHORIZER} to check every request against the ACLs. If it is "
+        "empty, all requests are allowed. With any other class the node fails at startup.",
     )
     super_users = setting(
         "super.users",
         "",
         kind=STRING,
         internal=True,
-        doc="Principals that the authorizer never refuses, separated by semicolons: "
-        "User:admin;User:broker. The nodes' own belong here.",
+        doc="The principals that are allowed everything, separated by semicolons, as in "
+        "User:admin;User:broker. Include the principals of the nodes themselves.",
     )
     allow_everyone_if_no_acl_found = setting(
         "allow.everyone.if.no.acl.found",
         False,
         kind=BOOLEAN,
         internal=True,
-        doc="Open to everybody the resources to which no ACL applies, whomever it names.",
+        doc="Whether every user may access a resource that has no ACLs for any user.",
     )
 
 

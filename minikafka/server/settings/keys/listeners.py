@@ -131,63 +131,65 @@ class ListenerSettings(Declared):
         kind=LISTENERS,
         allow_empty=False,
         dynamic="per-broker",
-        doc="The sockets to listen on, NAME://host:port each. No host or 0.0.0.0 means all "
-        "interfaces, port 0 a free one. A name that is no security protocol needs an entry in "
-        "listener.security.protocol.map. On a running broker clients' listeners open, move and "
-        "close at once, and clients are told; the controllers' follow at the next start.",
+        doc="The sockets to listen on, each as NAME://host:port. An empty host or 0.0.0.0 means "
+        "all interfaces, and port 0 picks a free port. A name that is not a security protocol "
+        "needs an entry in listener.security.protocol.map. On a running broker, changes to "
+        "client listeners take effect and are advertised immediately. Changes to controller "
+        "listeners need a restart.",
     )
     advertised_listeners = filled(
         "advertised.listeners",
         kind=LISTENERS,
         allow_empty=False,
-        doc="The addresses that clients and other nodes are told to connect to. When unset, a "
-        "listener without a host is advertised to each client as the address by which that client "
-        "came; one with a host as that host.",
+        doc="The addresses that clients and other nodes receive in metadata. If the key is not "
+        "set, a listener is advertised with its own host. A listener without a host is "
+        "advertised to each client as the address to which that client connected.",
     )
     listener_security_protocol_map = setting(
         "listener.security.protocol.map",
         DEFAULT_PROTOCOL_MAP,
         kind=STRING,
         dynamic="per-broker",
-        doc="NAME:PROTOCOL pairs: which security protocol a listener speaks. Controller listeners "
-        "that are not mapped are plaintext as long as no other protocol is in use.",
+        doc="The security protocol of each listener, as NAME:PROTOCOL pairs. If the key is not "
+        "set, controller listeners use PLAINTEXT as long as no listener uses another protocol.",
     )
     inter_broker_listener_name = filled(
         "inter.broker.listener.name",
         kind=STRING,
-        doc="The listener over which brokers replicate from each other. Unset: the listener named "
-        "like security.inter.broker.protocol. Only one of the two may be set.",
+        doc="The listener that brokers use to replicate from each other. It defaults to the "
+        "listener that is named after security.inter.broker.protocol. Set only one of the two "
+        "keys.",
     )
     security_inter_broker_protocol = setting(
         "security.inter.broker.protocol",
         "PLAINTEXT",
         kind=STRING,
         one_of=SECURITY_PROTOCOLS,
-        doc="The security protocol between brokers, where inter.broker.listener.name is unset.",
+        doc="The security protocol between brokers, if inter.broker.listener.name is not set.",
     )
     controller_listener_names = filled(
         "controller.listener.names",
         kind=LIST,
         required=True,
         allow_empty=False,
-        doc="The listeners of the controllers. A broker connects to the first of them; a node with "
-        "the controller role listens on all of them.",
+        doc="The names of the controller listeners. A broker uses the first one to connect to the "
+        "controllers. A controller listens on all of them.",
     )
     socket_request_max_bytes = setting(
         "socket.request.max.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        hostile=(1024, 65536, 104857600),
-        doc="The largest request; a connection that announces a larger one is closed.",
+        doc="The size limit for a request. The node closes a connection that announces a larger "
+        "request.",
     )
     queued_max_request_bytes = setting(
         "queued.max.request.bytes",
         QUEUED_REQUEST_BYTES,
         kind=LONG,
-        hostile=(104857600, QUEUED_REQUEST_BYTES),
-        doc="Bytes of all received and not yet answered requests together; beyond it connections "
-        "are not read any further. -1: no bound, which is Kafka's default where ours is 256 MiB.",
+        doc="The limit on the total size of requests that were received but not yet answered. At "
+        "the limit, the node stops reading from connections. -1 means no limit, which is "
+        "Kafka's default. minikafka's default is 256 MiB.",
     )
     queued_max_requests = setting(
         "queued.max.requests",
@@ -195,14 +197,15 @@ class ListenerSettings(Declared):
         kind=INT,
         at_least=1,
         acted_upon=False,
-        doc="Kafka's bound on requests waiting for a handler thread. There are no such threads.",
+        doc="Kafka's limit on the number of requests that wait for a handler thread. minikafka has "
+        "no handler threads.",
     )
     connections_max_idle_ms = setting(
         "connections.max.idle.ms",
         600000,
         kind=LONG,
-        hostile=(1000, 10000, 600000),
-        doc="A connection on which no whole request came for this long is closed. -1: never.",
+        doc="The node closes a connection on which it has received no complete request for this "
+        "long. -1 disables the timeout.",
     )
     max_connections = setting(
         "max.connections",
@@ -210,9 +213,9 @@ class ListenerSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Connections of this broker at a time; more wait until others have gone. With the "
-        "prefix listener.name.NAME. those of one listener. The listener between brokers is "
-        "not held up by the others.",
+        doc="The maximum number of open connections to this broker. Further connections wait until "
+        "others close, except on the inter-broker listener. With the prefix "
+        "listener.name.NAME, the key limits one listener.",
     )
     max_connections_per_ip = setting(
         "max.connections.per.ip",
@@ -220,14 +223,16 @@ class ListenerSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Connections that this broker accepts from one address at a time; more are closed.",
+        doc="The maximum number of open connections from one IP address. The broker closes further "
+        "connections.",
     )
     max_connections_per_ip_overrides = setting(
         "max.connections.per.ip.overrides",
         MappingProxyType({}),
         kind=OVERRIDES,
         dynamic="cluster-wide",
-        doc="Exceptions to max.connections.per.ip: host:count,host:count.",
+        doc="Limits for individual hosts that replace max.connections.per.ip, as comma-separated "
+        "host:count pairs.",
     )
     max_connection_creation_rate = setting(
         "max.connection.creation.rate",
@@ -235,75 +240,82 @@ class ListenerSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="New connections per second that this broker accepts on average; more wait. With the "
-        "prefix listener.name.NAME. those of one listener.",
+        doc="The average number of new connections per second that this broker accepts. Further "
+        "connections wait. With the prefix listener.name.NAME, the key limits one listener.",
     )
     quota_window_num = setting(
         "quota.window.num",
         11,
         kind=INT,
         at_least=1,
-        doc="Samples from which the rates of clients and of new connections are computed.",
+        doc="The number of samples from which the broker computes rates for client quotas and "
+        "connection limits.",
     )
     quota_window_size_seconds = setting(
         "quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,
-        doc="The time that such a sample covers.",
+        doc="The length of each sample for client quotas and connection limits.",
     )
     controller_quota_window_num = setting(
         "controller.quota.window.num",
         11,
         kind=INT,
         at_least=1,
-        doc="For how many samples a client may save up its controller_mutation_rate.",
+        doc="The number of samples over which a client can accumulate unused "
+        "controller_mutation_rate quota.",
     )
     controller_quota_window_size_seconds = setting(
         "controller.quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,
-        doc="The time that such a sample covers.",
+        doc="The length of each sample for the controller_mutation_rate quota.",
     )
     socket_listen_backlog_size = setting(
         "socket.listen.backlog.size",
         50,
         kind=INT,
         at_least=1,
-        doc="Connections that the kernel queues until they are accepted; 4096 where it is not "
-        "given, or as many as the system allows.",
+        doc="The number of connections that the kernel queues until the node accepts them. If the "
+        "key is not set, minikafka uses 4096 or the system's limit.",
     )
     socket_send_buffer_bytes = setting(
         "socket.send.buffer.bytes",
         102400,
         kind=INT,
-        doc="SO_SNDBUF of accepted connections; the system's default where it is not given, or -1.",
+        doc="The SO_SNDBUF size of accepted connections. If the key is not set or is -1, minikafka "
+        "uses the system's default.",
     )
     socket_receive_buffer_bytes = setting(
         "socket.receive.buffer.bytes",
         102400,
         kind=INT,
-        doc="SO_RCVBUF of accepted connections; the system's default where it is not given, or -1.",
+        doc="The SO_RCVBUF size of accepted connections. If the key is not set or is -1, minikafka "
+        "uses the system's default.",
     )
     connection_failed_authentication_delay_ms = setting(
         "connection.failed.authentication.delay.ms",
         100,
         kind=INT,
         at_least=0,
-        doc="How long a failed authentication waits for its answer; at most the idle time.",
+        doc="How long the node delays its response to a failed authentication. It must be less "
+        "than connections.max.idle.ms.",
     )
     connections_max_reauth_ms = setting(
         "connections.max.reauth.ms",
         0,
         kind=LONG,
-        doc="After this long a SASL client must authenticate again (KIP-368). 0: never.",
+        doc="The time after which a SASL client must reauthenticate (KIP-368). 0 disables "
+        "reauthentication.",
     )
     early_start_listeners = optional(
         "early.start.listeners",
         kind=LIST,
         acted_upon=False,
-        doc="Listeners that open before the ACLs are loaded. Here the controllers' always do.",
+        doc="The listeners that Kafka opens before it has loaded the ACLs. minikafka always does "
+        "this for the controller listeners.",
     )
     minikafka_send_path = setting(
         "minikafka.send.path",
@@ -311,14 +323,15 @@ class ListenerSettings(Declared):
         kind=STRING,
         one_of=("auto", "write", "sendfile", "pipe"),
         internal=True,
-        hostile=("auto", "write"),
-        doc="How fetched data leaves: write reads the file and writes the socket, sendfile leaves "
-        "the copying to the kernel, auto chooses by size; pipe is the same as auto.",
+        doc="How the broker sends fetched data. With write, it reads the file and writes to the "
+        "socket. With sendfile, the kernel copies the data. With auto or pipe, the broker "
+        "chooses by size.",
     )
     minikafka_uvloop_enable = setting(
         "minikafka.uvloop.enable",
         True,
         kind=BOOLEAN,
         internal=True,
-        doc="Run on uvloop where it is installed; else, or when false, on asyncio's own loop.",
+        doc="Whether the node runs on uvloop if that is installed. Otherwise it uses asyncio's "
+        "default event loop.",
     )

@@ -25,60 +25,73 @@ class LogSettings(Declared):
         kind=INT,
         at_least=1048576,
         dynamic="cluster-wide",
-        hostile=(1048576, 1073741824),
-        doc="The size at which a segment is rolled.",
+        doc="The broker starts a new segment when the active segment reaches this size.",
     )
     log_roll_ms = filled(
         "log.roll.ms",
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.roll.hours",),
-        hostile=(1, 1000, 604800000),
-        doc="The age at which a segment is rolled. Unset: log.roll.hours.",
+        doc="The broker starts a new segment when the active segment reaches this age. It defaults "
+        "to log.roll.hours.",
     )
     log_roll_hours = setting(
-        "log.roll.hours", 168, kind=INT, at_least=1, doc="log.roll.ms in hours."
+        "log.roll.hours",
+        168,
+        kind=INT,
+        at_least=1,
+        doc="The maximum age of the active segment in hours. It applies if log.roll.ms is not set.",
     )
     log_roll_jitter_ms = filled(
         "log.roll.jitter.ms",
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.roll.jitter.hours",),
-        doc="At most so much is taken off that age by chance. Unset: log.roll.jitter.hours.",
+        doc="The upper limit of a random amount that is subtracted from log.roll.ms. It defaults "
+        "to log.roll.jitter.hours.",
     )
     log_roll_jitter_hours = setting(
-        "log.roll.jitter.hours", 0, kind=INT, at_least=0, doc="log.roll.jitter.ms in hours."
+        "log.roll.jitter.hours",
+        0,
+        kind=INT,
+        at_least=0,
+        doc="The limit of the random roll jitter in hours. It applies if log.roll.jitter.ms is not "
+        "set.",
     )
     log_retention_ms = filled(
         "log.retention.ms",
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.retention.minutes", "log.retention.hours"),
-        hostile=(1, 1000, 604800000),
-        doc="Segments whose newest record is older are deleted. -1: never. Unset: "
-        "log.retention.minutes, then log.retention.hours.",
+        doc="The broker deletes a segment when its newest record is older than this. -1 means no "
+        "limit. It defaults to log.retention.minutes, and then to log.retention.hours.",
     )
     log_retention_minutes = optional(
-        "log.retention.minutes", kind=INT, doc="log.retention.ms in minutes."
+        "log.retention.minutes",
+        kind=INT,
+        doc="The retention time in minutes. It applies if log.retention.ms is not set.",
     )
     log_retention_hours = setting(
-        "log.retention.hours", 168, kind=INT, doc="log.retention.ms in hours."
+        "log.retention.hours",
+        168,
+        kind=INT,
+        doc="The retention time in hours. It applies if neither log.retention.ms nor "
+        "log.retention.minutes is set.",
     )
     log_retention_bytes = setting(
         "log.retention.bytes",
         -1,
         kind=LONG,
         dynamic="cluster-wide",
-        hostile=(-1, 2000000),
-        doc="The oldest segments are deleted while a partition's log is larger. -1: no bound.",
+        doc="The broker deletes a partition's oldest segments while its log is larger than this. "
+        "-1 means no limit.",
     )
     log_retention_check_interval_ms = setting(
         "log.retention.check.interval.ms",
         300000,
         kind=LONG,
         at_least=1,
-        hostile=(100, 300000),
-        doc="How often logs are searched for segments to delete.",
+        doc="How often the broker checks the logs for segments that exceed the retention limits.",
     )
     log_initial_task_delay_ms = setting(
         "log.initial.task.delay.ms",
@@ -86,8 +99,7 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         internal=True,
-        doc="How long after the start logs are first searched for segments to delete, and recovery "
-        "points first written.",
+        doc="How long after startup the broker first checks retention and writes recovery points.",
     )
     log_cleanup_policy = setting(
         "log.cleanup.policy",
@@ -95,7 +107,8 @@ class LogSettings(Declared):
         kind=LIST,
         one_of=CLEANUP_POLICIES,
         dynamic="cluster-wide",
-        doc="delete: by age and size; compact: keep the newest record of each key; or both.",
+        doc="How old data is removed by default. The policy delete removes segments by age and "
+        "size, and compact keeps the latest record for each key. The list can contain both.",
     )
     log_index_size_max_bytes = setting(
         "log.index.size.max.bytes",
@@ -103,7 +116,8 @@ class LogSettings(Declared):
         kind=INT,
         at_least=4,
         dynamic="cluster-wide",
-        doc="The size of an offset index; a segment whose index is full is rolled.",
+        doc="The maximum size of a segment's offset index. The broker starts a new segment when "
+        "the index is full.",
     )
     log_index_interval_bytes = setting(
         "log.index.interval.bytes",
@@ -111,8 +125,8 @@ class LogSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        hostile=(0, 100, 4096),
-        doc="An index entry is written each time so many bytes were appended.",
+        doc="The broker adds an entry to the offset index each time it has appended this many "
+        "bytes.",
     )
     log_segment_delete_delay_ms = setting(
         "log.segment.delete.delay.ms",
@@ -127,7 +141,8 @@ class LogSettings(Declared):
         False,
         kind=BOOLEAN,
         dynamic="cluster-wide",
-        doc="Give a new segment its full size at once.",
+        doc="Whether the broker allocates the full size of a segment file when it creates the "
+        "file.",
     )
     log_flush_interval_messages = setting(
         "log.flush.interval.messages",
@@ -135,34 +150,38 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=1,
         dynamic="cluster-wide",
-        doc="fsync a log after so many records. By default replication alone gives durability.",
+        doc="The broker calls fsync on a log after this many records. By default it relies on "
+        "replication for durability instead.",
     )
     log_flush_interval_ms = filled(
         "log.flush.interval.ms",
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.flush.scheduler.interval.ms",),
-        doc="fsync a log at the latest after this time. Unset: log.flush.scheduler.interval.ms.",
+        doc="The longest time that the broker waits before it calls fsync on new records. It "
+        "defaults to log.flush.scheduler.interval.ms.",
     )
     log_flush_scheduler_interval_ms = setting(
         "log.flush.scheduler.interval.ms",
         LONG_MAX,
         kind=LONG,
-        doc="How often logs are searched for some that are due to be flushed.",
+        doc="How often the broker checks for logs that are due for an fsync.",
     )
     log_flush_offset_checkpoint_interval_ms = setting(
         "log.flush.offset.checkpoint.interval.ms",
         60000,
         kind=INT,
         at_least=0,
-        doc="How often the flushed offset of each log is noted as its recovery point.",
+        doc="How often the broker saves each log's flushed offset as the point at which recovery "
+        "starts.",
     )
     log_flush_start_offset_checkpoint_interval_ms = setting(
         "log.flush.start.offset.checkpoint.interval.ms",
         60000,
         kind=INT,
         at_least=0,
-        doc="How often the start offset of each log is noted. DeleteRecords notes it at once.",
+        doc="How often the broker saves each log's start offset. DeleteRecords saves it "
+        "immediately.",
     )
     log_message_timestamp_type = setting(
         "log.message.timestamp.type",
@@ -170,7 +189,8 @@ class LogSettings(Declared):
         kind=STRING,
         one_of=TIMESTAMP_TYPES,
         dynamic="cluster-wide",
-        doc="CreateTime: a record's timestamp is its producer's; LogAppendTime: the broker's.",
+        doc="With CreateTime, records keep the producer's timestamp. With LogAppendTime, the "
+        "broker sets the timestamp when it appends them.",
     )
     log_message_timestamp_before_max_ms = setting(
         "log.message.timestamp.before.max.ms",
@@ -178,7 +198,7 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Records whose timestamp lies further in the past are refused.",
+        doc="The broker rejects records whose timestamp is more than this far in the past.",
     )
     log_message_timestamp_after_max_ms = setting(
         "log.message.timestamp.after.max.ms",
@@ -186,13 +206,13 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Records whose timestamp lies further in the future are refused.",
+        doc="The broker rejects records whose timestamp is more than this far in the future.",
     )
     log_cleaner_enable = setting(
         "log.cleaner.enable",
         True,
         kind=BOOLEAN,
-        doc="Run the cleaner that compacts logs.",
+        doc="Whether the broker runs the log cleaner, which compacts logs.",
     )
     log_cleaner_backoff_ms = setting(
         "log.cleaner.backoff.ms",
@@ -200,28 +220,28 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="How long the cleaner sleeps when there was nothing to compact.",
+        doc="How long the log cleaner sleeps when it finds nothing to compact.",
     )
     log_cleaner_dedupe_buffer_size = setting(
         "log.cleaner.dedupe.buffer.size",
         134217728,
         kind=LONG,
         dynamic="cluster-wide",
-        doc="Memory for the cleaner's map of keys, over all cleaner threads.",
+        doc="The total memory in bytes for the log cleaner's map of record keys.",
     )
     log_cleaner_io_buffer_load_factor = setting(
         "log.cleaner.io.buffer.load.factor",
         0.9,
         kind=DOUBLE,
         dynamic="cluster-wide",
-        doc="How full the cleaner's map of keys may become.",
+        doc="The fraction of the log cleaner's key map that may be filled.",
     )
     log_cleaner_io_max_bytes_per_second = setting(
         "log.cleaner.io.max.bytes.per.second",
         1.7976931348623157e308,
         kind=DOUBLE,
         dynamic="cluster-wide",
-        doc="The cleaner reads and writes at most so fast.",
+        doc="The limit on the rate at which the log cleaner reads and writes.",
     )
     log_cleaner_threads = setting(
         "log.cleaner.threads",
@@ -230,7 +250,8 @@ class LogSettings(Declared):
         at_least=0,
         dynamic="cluster-wide",
         acted_upon=False,
-        doc="Logs that are compacted at a time. Here always one.",
+        doc="The number of logs that Kafka compacts in parallel. minikafka always compacts one log "
+        "at a time.",
     )
     log_cleaner_min_cleanable_ratio = setting(
         "log.cleaner.min.cleanable.ratio",
@@ -239,7 +260,8 @@ class LogSettings(Declared):
         at_least=0,
         at_most=1,
         dynamic="cluster-wide",
-        doc="A log is compacted when so large a part of it has not been compacted yet.",
+        doc="A log becomes eligible for compaction when this fraction of it has not been compacted "
+        "yet.",
     )
     log_cleaner_delete_retention_ms = setting(
         "log.cleaner.delete.retention.ms",
@@ -255,7 +277,7 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Records younger than this are not compacted away.",
+        doc="Compaction does not remove records that are younger than this.",
     )
     log_cleaner_max_compaction_lag_ms = setting(
         "log.cleaner.max.compaction.lag.ms",
@@ -263,7 +285,8 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=1,
         dynamic="cluster-wide",
-        doc="Records older than this make their log due for compaction.",
+        doc="A log becomes eligible for compaction when it has uncompacted records that are older "
+        "than this.",
     )
     compression_type = setting(
         "compression.type",
@@ -271,7 +294,8 @@ class LogSettings(Declared):
         kind=STRING,
         one_of=COMPRESSION_TYPES,
         dynamic="cluster-wide",
-        doc="The codec in which batches are stored; producer: as they came.",
+        doc="The codec with which the broker stores batches. The value producer keeps the codec "
+        "that the producer used.",
     )
     compression_gzip_level = setting(
         "compression.gzip.level",
@@ -279,7 +303,8 @@ class LogSettings(Declared):
         kind=INT,
         check=gzip_level_reason,
         dynamic="cluster-wide",
-        doc="The level at which the broker compresses with gzip, 1 to 9. -1: zlib's own.",
+        doc="The level from 1 to 9 that the broker uses if compression.type is gzip. -1 selects "
+        "zlib's default.",
     )
     compression_lz4_level = setting(
         "compression.lz4.level",
@@ -288,7 +313,7 @@ class LogSettings(Declared):
         at_least=1,
         at_most=17,
         dynamic="cluster-wide",
-        doc="The level at which the broker compresses with lz4.",
+        doc="The level that the broker uses if compression.type is lz4.",
     )
     compression_zstd_level = setting(
         "compression.zstd.level",
@@ -297,7 +322,7 @@ class LogSettings(Declared):
         at_least=-131072,
         at_most=22,
         dynamic="cluster-wide",
-        doc="The level at which the broker compresses with zstd.",
+        doc="The level that the broker uses if compression.type is zstd.",
     )
     message_max_bytes = setting(
         "message.max.bytes",
@@ -305,8 +330,8 @@ class LogSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        hostile=(1000, 1048588),
-        doc="The largest record batch that is accepted, its 12-byte log overhead included.",
+        doc="The size of the largest record batch that the broker accepts, including the batch's "
+        "12 bytes of log overhead.",
     )
     num_recovery_threads_per_data_dir = setting(
         "num.recovery.threads.per.data.dir",
@@ -315,5 +340,6 @@ class LogSettings(Declared):
         at_least=1,
         dynamic="cluster-wide",
         acted_upon=False,
-        doc="Threads per directory that load logs at start. Logs are loaded one by one here.",
+        doc="The number of threads per directory with which Kafka loads logs at startup. minikafka "
+        "loads one log at a time.",
     )

@@ -49,62 +49,62 @@ class QuorumSettings(Declared):
         "controller.quorum.voters",
         (),
         kind=VOTERS,
-        doc="The controllers of a static quorum, id@host:port each; the same on every node.",
+        doc="The controllers of a static quorum, each as id@host:port. The value must be the same "
+        "on every node.",
     )
     controller_quorum_bootstrap_servers = setting(
         "controller.quorum.bootstrap.servers",
         (),
         kind=LIST,
         check=_address_reason,
-        doc="host:port of controllers from which a node of a dynamic quorum learns who votes.",
+        doc="The host:port addresses of controllers from which a node discovers the voters of a "
+        "dynamic quorum.",
     )
     controller_quorum_auto_join_enable = setting(
         "controller.quorum.auto.join.enable",
         False,
         kind=BOOLEAN,
-        doc="A controller of a dynamic quorum adds itself to the voters, in the place of its "
-        "former directory if it has lost that (KIP-1186).",
+        doc="Whether a controller adds itself to the voters of a dynamic quorum. After losing its "
+        "disk, it also replaces its old voter entry (KIP-1186).",
     )
     controller_quorum_election_timeout_ms = setting(
         "controller.quorum.election.timeout.ms",
         1000,
         kind=INT,
         at_least=0,
-        hostile=(50, 200, 1000),
-        doc="How long a candidate waits for votes before it tries again.",
+        doc="How long a candidate waits for votes before it starts another election.",
     )
     controller_quorum_election_backoff_max_ms = setting(
         "controller.quorum.election.backoff.max.ms",
         1000,
         kind=INT,
         at_least=0,
-        hostile=(0, 100, 1000),
-        doc="The longest random pause after a lost election, so that candidates do not collide.",
+        doc="The upper limit of the random delay after a lost election, which keeps candidates "
+        "from colliding again.",
     )
     controller_quorum_fetch_timeout_ms = setting(
         "controller.quorum.fetch.timeout.ms",
         2000,
         kind=INT,
         at_least=0,
-        hostile=(100, 500, 2000),
-        doc="A voter that could not fetch from the leader for this long stands for election; a "
-        "leader from which no majority fetched for this long resigns.",
+        doc="A voter starts an election if it could not fetch from the leader for this long. The "
+        "timeout also makes a leader resign when a majority of the voters has stopped "
+        "fetching.",
     )
     controller_quorum_request_timeout_ms = setting(
         "controller.quorum.request.timeout.ms",
         2000,
         kind=INT,
         at_least=0,
-        hostile=(100, 2000),
-        doc="How long a request between controllers may take.",
+        doc="How long a controller waits for the response to a request that it sent to another "
+        "controller.",
     )
     controller_quorum_retry_backoff_ms = setting(
         "controller.quorum.retry.backoff.ms",
         20,
         kind=INT,
         at_least=0,
-        hostile=(0, 20, 200),
-        doc="The pause before a failed request between controllers is sent again.",
+        doc="How long a controller waits before it retries a failed request to another controller.",
     )
     controller_quorum_append_linger_ms = setting(
         "controller.quorum.append.linger.ms",
@@ -112,76 +112,77 @@ class QuorumSettings(Declared):
         kind=INT,
         at_least=0,
         acted_upon=False,
-        doc="How long the leader gathers records before it writes them to the metadata log. Here "
-        "it writes at once: what comes while the disk is busy shares the next fsync.",
+        doc="How long Kafka's leader collects records before it writes them to the metadata log. "
+        "minikafka writes immediately, and records that arrive during an fsync share the next "
+        "one.",
     )
     controller_quorum_fetch_max_bytes = setting(
         "controller.quorum.fetch.max.bytes",
         1048576,
         kind=INT,
         at_least=1,
-        hostile=(1, 200, 1048576),
-        doc="The most that one fetch of the metadata log returns.",
+        doc="The maximum number of bytes that one fetch of the metadata log returns.",
     )
     controller_quorum_fetch_snapshot_max_bytes = setting(
         "controller.quorum.fetch.snapshot.max.bytes",
         1048576,
         kind=INT,
         at_least=1,
-        hostile=(50, 1000, 1048576),
-        doc="The most that one fetch of a metadata snapshot returns.",
+        doc="The maximum number of bytes that one fetch of a metadata snapshot returns.",
     )
     controller_socket_timeout_ms = setting(
         "controller.socket.timeout.ms",
         30000,
         kind=INT,
-        doc="How long a request from a broker to the controller may take.",
+        doc="How long a broker waits for the response to a request that it sent to the controller.",
     )
     metadata_log_segment_bytes = setting(
         "metadata.log.segment.bytes",
         1073741824,
         kind=INT,
         at_least=8388608,
-        doc="The size at which a segment of the metadata log is rolled.",
+        doc="The size at which the metadata log starts a new segment.",
     )
     metadata_log_segment_ms = setting(
         "metadata.log.segment.ms",
         604800000,
         kind=LONG,
-        doc="The age at which a segment of the metadata log is rolled.",
+        doc="The age at which the metadata log starts a new segment.",
     )
     metadata_log_max_record_bytes_between_snapshots = setting(
         "metadata.log.max.record.bytes.between.snapshots",
         20971520,
         kind=LONG,
         at_least=1,
-        hostile=(1000, 20971520),
-        doc="So many bytes of new metadata records make a new snapshot.",
+        doc="A node writes a metadata snapshot after this many bytes of new metadata records.",
     )
     metadata_log_max_snapshot_interval_ms = setting(
         "metadata.log.max.snapshot.interval.ms",
         3600000,
         kind=LONG,
         at_least=0,
-        doc="The longest time between two snapshots of changed metadata. 0: only by size.",
+        doc="A node writes a metadata snapshot after this time if the metadata has changed. With "
+        "0, only the size limit triggers snapshots.",
     )
     metadata_max_retention_bytes = setting(
         "metadata.max.retention.bytes",
         104857600,
         kind=LONG,
-        doc="Metadata log and snapshots together may take so much before the oldest are deleted.",
+        doc="When the metadata log and its snapshots together exceed this size, the node deletes "
+        "the oldest of them.",
     )
     metadata_max_retention_ms = setting(
         "metadata.max.retention.ms",
         604800000,
         kind=LONG,
-        doc="How long metadata segments and snapshots are kept once a newer snapshot covers them.",
+        doc="How long a node keeps metadata segments and snapshots that a newer snapshot has made "
+        "obsolete.",
     )
     metadata_max_idle_interval_ms = setting(
         "metadata.max.idle.interval.ms",
         500,
         kind=INT,
         at_least=0,
-        doc="The active controller appends an empty record after so much silence, so that all "
-        "nodes can see that it lives. 0: never.",
+        doc="The active controller appends a no-op record after this much idle time, so that all "
+        "nodes can see that it is alive. 0 disables these records.",
     )

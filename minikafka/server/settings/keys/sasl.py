@@ -90,134 +90,144 @@ class SaslSettings(Declared):
         ("GSSAPI",),
         kind=LIST,
         dynamic="per-broker",
-        doc="What a SASL listener offers: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. "
-        "GSSAPI is not supported.",
+        doc="The mechanisms that a SASL listener offers. PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and "
+        "OAUTHBEARER are supported, but GSSAPI is not.",
     )
     sasl_mechanism_inter_broker_protocol = setting(
         "sasl.mechanism.inter.broker.protocol",
         "GSSAPI",
         kind=STRING,
         dynamic="per-broker",
-        doc="The mechanism by which this broker logs in to the others.",
+        doc="The SASL mechanism with which this broker authenticates to other brokers.",
     )
     sasl_mechanism_controller_protocol = setting(
         "sasl.mechanism.controller.protocol",
         "GSSAPI",
         kind=STRING,
-        doc="The mechanism by which this node logs in to controllers.",
+        doc="The SASL mechanism with which this node authenticates to the controllers.",
     )
     sasl_jaas_config = optional(
         "sasl.jaas.config",
         kind=PASSWORD,
         sensitive=True,
         dynamic="per-broker",
-        doc="The JAAS entry of a listener's mechanism; only with the prefix "
-        "listener.name.NAME.MECHANISM. It goes before the file that KAFKA_OPTS names.",
+        doc="The JAAS entry for one mechanism of one listener. The key needs the prefix "
+        "listener.name.NAME.MECHANISM, and it overrides the JAAS file in KAFKA_OPTS.",
     )
     sasl_server_max_receive_size = setting(
         "sasl.server.max.receive.size",
         524288,
         kind=INT,
-        doc="The largest request of a login, in bytes.",
+        doc="The size limit in bytes for a request during SASL authentication.",
     )
     sasl_server_callback_handler_class = optional(
         "sasl.server.callback.handler.class",
         kind=CLASS,
-        doc="Kafka's OAuthBearerValidatorCallbackHandler has signed tokens checked; only with the "
-        "prefix listener.name.NAME.oauthbearer.",
+        doc="Set this to Kafka's OAuthBearerValidatorCallbackHandler to make the broker verify "
+        "signed tokens. The key needs the prefix listener.name.NAME.oauthbearer.",
     )
     sasl_login_callback_handler_class = optional(
         "sasl.login.callback.handler.class",
         kind=CLASS,
-        doc="With Kafka's OAuthBearerLoginCallbackHandler this node gets its own tokens from the "
-        "token endpoint; only with the prefix listener.name.NAME.oauthbearer.",
+        doc="Set this to Kafka's OAuthBearerLoginCallbackHandler to make this node fetch its own "
+        "tokens from the token endpoint. The key needs the prefix "
+        "listener.name.NAME.oauthbearer.",
     )
     sasl_oauthbearer_jwks_endpoint_url = optional(
         "sasl.oauthbearer.jwks.endpoint.url",
         kind=STRING,
-        doc="Where the keys that verify tokens are: http:, https: or file:.",
+        doc="The http:, https: or file: URL of the JSON Web Key Set that the broker uses to verify "
+        "tokens.",
     )
     sasl_oauthbearer_jwks_endpoint_refresh_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
         3600000,
         kind=LONG,
-        doc="How often those keys are fetched anew.",
+        doc="How often the broker reloads the JSON Web Key Set.",
     )
     sasl_oauthbearer_jwks_endpoint_retry_backoff_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         100,
         kind=LONG,
-        doc="The first pause between attempts to fetch them; each further one is twice as long.",
+        doc="The delay after the first failed attempt to load the JSON Web Key Set. It doubles "
+        "with each further attempt.",
     )
     sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
         10000,
         kind=LONG,
-        doc="For how long the attempts to fetch them go on.",
+        doc="How long the broker keeps retrying to load the JSON Web Key Set.",
     )
     sasl_oauthbearer_clock_skew_seconds = setting(
         "sasl.oauthbearer.clock.skew.seconds",
         30,
         kind=INT,
-        doc="By how much the OAuth provider's clock may differ.",
+        doc="How far the OAuth provider's clock may differ from the broker's when a token is "
+        "validated.",
     )
     sasl_oauthbearer_expected_audience = setting(
         "sasl.oauthbearer.expected.audience",
         (),
         kind=LIST,
-        doc="A token must be made for one of these audiences. Empty: it must name none.",
+        doc="The broker accepts only tokens for one of these audiences. If the list is empty, a "
+        "token must not have an audience.",
     )
     sasl_oauthbearer_expected_issuer = optional(
         "sasl.oauthbearer.expected.issuer",
         kind=STRING,
-        doc="A token must be issued by this issuer. Unset: any.",
+        doc="The broker accepts only tokens from this issuer. If the key is not set, it accepts "
+        "any issuer.",
     )
     sasl_oauthbearer_sub_claim_name = setting(
         "sasl.oauthbearer.sub.claim.name",
         "sub",
         kind=STRING,
-        doc="The claim that holds the user's name.",
+        doc="The name of the token claim that contains the user name.",
     )
     sasl_oauthbearer_token_endpoint_url = optional(
         "sasl.oauthbearer.token.endpoint.url",
         kind=STRING,
-        doc="Where this node gets its own tokens: http:, https: or file:.",
+        doc="The http:, https: or file: URL from which this node gets its own OAuth tokens.",
     )
     sasl_oauthbearer_client_credentials_client_id = optional(
         "sasl.oauthbearer.client.credentials.client.id",
         kind=STRING,
-        doc="This node's client id at the token endpoint. Unset: clientId of the JAAS entry.",
+        doc="This node's client id at the token endpoint. It defaults to clientId in the JAAS "
+        "entry.",
     )
     sasl_oauthbearer_client_credentials_client_secret = optional(
         "sasl.oauthbearer.client.credentials.client.secret",
         kind=PASSWORD,
         sensitive=True,
-        doc="Its secret. Unset: clientSecret of the JAAS entry.",
+        doc="This node's client secret at the token endpoint. It defaults to clientSecret in the "
+        "JAAS entry.",
     )
     sasl_oauthbearer_scope = optional(
         "sasl.oauthbearer.scope",
         kind=STRING,
-        doc="The scope that this node asks for. Unset: scope of the JAAS entry.",
+        doc="The scope that this node requests from the token endpoint. It defaults to scope in "
+        "the JAAS entry.",
     )
     delegation_token_secret_key = optional(
         "delegation.token.secret.key",
         kind=PASSWORD,
         sensitive=True,
-        doc="The secret that signs delegation tokens, the same on all nodes. Unset: no tokens.",
+        doc="The secret that signs delegation tokens, which must be the same on all nodes. Without "
+        "it, delegation tokens are disabled.",
     )
     delegation_token_max_lifetime_ms = setting(
         "delegation.token.max.lifetime.ms",
         604800000,
         kind=LONG,
         at_least=1,
-        doc="A delegation token cannot be renewed beyond this age.",
+        doc="The age after which a delegation token can no longer be renewed.",
     )
     delegation_token_expiry_time_ms = setting(
         "delegation.token.expiry.time.ms",
         86400000,
         kind=LONG,
         at_least=1,
-        doc="A delegation token is valid for this long unless it is renewed.",
+        doc="How long a delegation token is valid unless it is renewed.",
     )
     delegation_token_expiry_check_interval_ms = setting(
         "delegation.token.expiry.check.interval.ms",

@@ -30,150 +30,152 @@ class ServerSettings(Declared):
         allow_empty=False,
         one_of=("broker", "controller"),
         required=True,
-        doc="What this node is: broker, controller, or both. Without any file it is both.",
+        doc="Whether this node is a broker, a controller or both. If the key is not set, the node "
+        "runs standalone with both roles.",
     )
     node_id = filled(
         "node.id",
         kind=INT,
         at_least=0,
         required=True,
-        doc="The number of this node, unique in the cluster. Without any file it is 1.",
+        doc="The id of this node, which must be unique in the cluster. A standalone node defaults "
+        "to 1.",
     )
     broker_id = setting(
         "broker.id",
         -1,
         kind=INT,
-        doc="An older name of node.id; where both are set they must agree.",
+        doc="An older name for node.id. If both keys are set, they must have the same value.",
     )
     broker_rack = optional(
         "broker.rack",
         kind=STRING,
-        doc="The rack or zone of this broker: replicas of new topics are spread over racks.",
+        doc="The rack or availability zone of this broker. The controller spreads the replicas of "
+        "new topics across racks.",
     )
     config_providers = setting(
         "config.providers",
         (),
         kind=LIST,
         dynamic="cluster-wide",
-        doc="Names of the providers that ${NAME:PATH:KEY} in a value refers to, see above.",
+        doc="The names of the config providers that resolve references of the form "
+        "${NAME:PATH:KEY} in other values.",
     )
     log_dir = setting(
         "log.dir",
         ("/tmp/kafka-logs",),
         kind=LIST,
         allow_empty=False,
-        doc="The data directory, where log.dirs is unset.",
+        doc="The data directory that is used if log.dirs is not set.",
     )
     log_dirs = filled(
         "log.dirs",
         kind=LIST,
         allow_empty=False,
-        doc="The data directories, comma separated. Unset: log.dir.",
+        doc="A comma-separated list of data directories. It defaults to log.dir.",
     )
     metadata_log_dir = optional(
         "metadata.log.dir",
         kind=STRING,
-        doc="The directory of the metadata log. Unset: the first of log.dirs.",
+        doc="The directory of the metadata log. It defaults to the first directory in log.dirs.",
     )
     cordoned_log_dirs = setting(
         "cordoned.log.dirs",
         (),
         kind=LIST,
         dynamic="per-broker",
-        doc="Directories that get no new partitions. *: all of them.",
+        doc="The data directories in which no new partitions are placed. Use * for all "
+        "directories.",
     )
     num_partitions = setting(
         "num.partitions",
         1,
         kind=INT,
         at_least=1,
-        hostile=(1, 2, 5),
-        doc="Partitions of a topic that is created without a number.",
+        doc="The number of partitions of a new topic, if its creator does not specify one.",
     )
     default_replication_factor = setting(
         "default.replication.factor",
         1,
         kind=INT,
-        doc="Replicas of a partition that is created without a number.",
+        doc="The replication factor of a new topic, if its creator does not specify one.",
     )
     auto_create_topics_enable = setting(
         "auto.create.topics.enable",
         True,
         kind=BOOLEAN,
-        doc="A client that asks for the metadata of a topic that does not exist may create it so.",
+        doc="Whether a client's metadata request for a missing topic may create that topic.",
     )
     delete_topic_enable = setting(
         "delete.topic.enable",
         True,
         kind=BOOLEAN,
-        doc="Whether topics can be deleted at all.",
+        doc="Whether clients can delete topics.",
     )
     max_request_partition_size_limit = setting(
         "max.request.partition.size.limit",
         2000,
         kind=INT,
         at_least=1,
-        hostile=(1, 3, 2000),
-        doc="The most partitions in one answer to DescribeTopicPartitions.",
+        doc="The maximum number of partitions in one DescribeTopicPartitions response.",
     )
     create_topic_policy_class_name = optional(
         "create.topic.policy.class.name",
         kind=CLASS,
         acted_upon=False,
-        doc="A Java class that judges new topics. Java classes cannot be loaded here.",
+        doc="A Java class that validates new topics. minikafka cannot load Java classes.",
     )
     alter_config_policy_class_name = optional(
         "alter.config.policy.class.name",
         kind=CLASS,
         acted_upon=False,
-        doc="A Java class that judges changes of configs. Java classes cannot be loaded here.",
+        doc="A Java class that validates config changes. minikafka cannot load Java classes.",
     )
     broker_heartbeat_interval_ms = setting(
         "broker.heartbeat.interval.ms",
         2000,
         kind=INT,
-        hostile=(50, 500, 2000),
-        doc="How often a broker tells the controller that it lives.",
+        doc="How often a broker sends a heartbeat to the active controller.",
     )
     broker_session_timeout_ms = setting(
         "broker.session.timeout.ms",
         9000,
         kind=INT,
-        hostile=(500, 3000, 9000),
-        doc="A broker that was not heard of for this long is fenced: it leads nothing any more.",
+        doc="The controller fences a broker that has sent no heartbeat for this long. A fenced "
+        "broker loses its partition leaderships.",
     )
     initial_broker_registration_timeout_ms = setting(
         "initial.broker.registration.timeout.ms",
         60000,
         kind=INT,
-        doc="A broker that cannot register with the controller within this time ends.",
+        doc="A starting broker exits if it cannot register with the controller within this time.",
     )
     controlled_shutdown_enable = setting(
         "controlled.shutdown.enable",
         True,
         kind=BOOLEAN,
-        doc="Hand leadership over before stopping.",
+        doc="Whether a broker moves its partition leaderships to other brokers before it shuts "
+        "down.",
     )
     request_timeout_ms = setting(
         "request.timeout.ms",
         30000,
         kind=INT,
-        hostile=(500, 30000),
-        doc="How long a request of this node to another may take.",
+        doc="How long this node waits for the response to a request that it sent to another node.",
     )
     socket_connection_setup_timeout_ms = setting(
         "socket.connection.setup.timeout.ms",
         10000,
         kind=LONG,
         acted_upon=False,
-        doc="How long this node waits for a connection to another.",
+        doc="How long a Kafka node waits for a connection to another node to be established.",
     )
     socket_connection_setup_timeout_max_ms = setting(
         "socket.connection.setup.timeout.max.ms",
         30000,
         kind=LONG,
         acted_upon=False,
-        doc="The same after repeated failures, when the time has grown.",
+        doc="The limit up to which Kafka increases the connection timeout after repeated failures.",
     )
     log_dir_failure_timeout_ms = setting(
         "log.dir.failure.timeout.ms",
@@ -182,21 +184,23 @@ class ServerSettings(Declared):
         at_least=1,
         acted_upon=False,
         relied_upon=True,
-        doc="A broker that cannot tell the controller of a failed directory that leads partitions "
-        "ends after this time.",
+        doc="A Kafka broker exits after this time if it cannot report to the controller that a "
+        "directory with partition leaders has failed.",
     )
     auto_leader_rebalance_enable = setting(
         "auto.leader.rebalance.enable",
         True,
         kind=BOOLEAN,
-        doc="Give leadership back to preferred leaders from time to time.",
+        doc="Whether the controller periodically moves each partition's leadership back to its "
+        "preferred replica.",
     )
     leader_imbalance_check_interval_seconds = setting(
         "leader.imbalance.check.interval.seconds",
         300,
         kind=LONG,
         at_least=1,
-        doc="How often that is looked at.",
+        doc="How often the controller checks for partitions that are not led by their preferred "
+        "replica.",
     )
     minikafka_log_level = setting(
         "minikafka.log.level",
@@ -204,7 +208,7 @@ class ServerSettings(Declared):
         kind=STRING,
         one_of=("DEBUG", "INFO", "WARN", "ERROR"),
         internal=True,
-        doc="What is written to stderr: this level and above.",
+        doc="The lowest level of log messages that the node writes to stderr.",
     )
     minikafka_log_format = setting(
         "minikafka.log.format",
@@ -212,7 +216,7 @@ class ServerSettings(Declared):
         kind=STRING,
         one_of=("text", "json"),
         internal=True,
-        doc="How that is written: as lines of text, or as one JSON object on each line.",
+        doc="The format of the log on stderr: plain text, or one JSON object per line.",
     )
     minikafka_metrics_port = setting(
         "minikafka.metrics.port",
@@ -221,12 +225,13 @@ class ServerSettings(Declared):
         at_least=-1,
         at_most=65535,
         internal=True,
-        doc="The HTTP port of /metrics, /livez and /readyz, which have no login; -1: none, 0: a "
-        "free one.",
+        doc="The HTTP port for /metrics, /livez and /readyz, which require no authentication. -1 "
+        "disables the endpoints, and 0 picks a free port.",
     )
     minikafka_metrics_host = optional(
         "minikafka.metrics.host",
         kind=STRING,
         internal=True,
-        doc="The address of that port; empty: all. Unset, it is that of the first listener.",
+        doc="The address that the metrics port binds to. An empty value means all interfaces. It "
+        "defaults to the host of the first listener.",
     )

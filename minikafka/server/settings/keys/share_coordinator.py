@@ -10,28 +10,30 @@ class ShareCoordinatorSettings(Declared):
         50,
         kind=INT,
         at_least=1,
-        doc="Partitions of __share_group_state, fixed when that topic is created.",
+        doc="The number of partitions of __share_group_state. It applies only when that topic is "
+        "created.",
     )
     share_coordinator_state_topic_replication_factor = setting(
         "share.coordinator.state.topic.replication.factor",
         3,
         kind=SHORT,
         at_least=1,
-        doc="Replicas of __share_group_state; it is not created before there are so many brokers.",
+        doc="The replication factor of __share_group_state. The topic is not created until this "
+        "many brokers are available.",
     )
     share_coordinator_state_topic_min_isr = setting(
         "share.coordinator.state.topic.min.isr",
         2,
         kind=SHORT,
         at_least=1,
-        doc="min.insync.replicas of __share_group_state.",
+        doc="The value of min.insync.replicas for __share_group_state.",
     )
     share_coordinator_state_topic_segment_bytes = setting(
         "share.coordinator.state.topic.segment.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="Segment size of __share_group_state.",
+        doc="The segment size of __share_group_state.",
     )
     share_coordinator_state_topic_compression_codec = setting(
         "share.coordinator.state.topic.compression.codec",
@@ -39,14 +41,15 @@ class ShareCoordinatorSettings(Declared):
         kind=INT,
         at_least=0,
         at_most=4,
-        doc="Codec of __share_group_state by number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
+        doc="The compression codec of __share_group_state: 0 is none, 1 gzip, 2 snappy, 3 lz4 and "
+        "4 zstd.",
     )
     share_coordinator_write_timeout_ms = setting(
         "share.coordinator.write.timeout.ms",
         5000,
         kind=INT,
         at_least=1,
-        doc="How long a write of share state may wait for the replicas.",
+        doc="How long the share coordinator waits for a write of share state to be replicated.",
     )
     share_coordinator_snapshot_update_records_per_snapshot = setting(
         "share.coordinator.snapshot.update.records.per.snapshot",
@@ -54,7 +57,8 @@ class ShareCoordinatorSettings(Declared):
         kind=INT,
         at_least=0,
         at_most=500,
-        doc="Updates of a share state between two whole copies of it.",
+        doc="The number of update records that the share coordinator writes for a share partition "
+        "before it writes a full snapshot.",
     )
     share_coordinator_cold_partition_snapshot_interval_ms = setting(
         "share.coordinator.cold.partition.snapshot.interval.ms",
@@ -62,7 +66,7 @@ class ShareCoordinatorSettings(Declared):
         kind=INT,
         at_least=1,
         internal=True,
-        doc="How often share states that do not change are written anew.",
+        doc="How often the share coordinator rewrites the state of idle share partitions.",
     )
     share_coordinator_state_topic_prune_interval_ms = setting(
         "share.coordinator.state.topic.prune.interval.ms",
@@ -70,5 +74,6 @@ class ShareCoordinatorSettings(Declared):
         kind=INT,
         at_least=1,
         internal=True,
-        doc="How often the start of __share_group_state is cut off.",
+        doc="How often the share coordinator deletes obsolete records from the start of "
+        "__share_group_state.",
     )

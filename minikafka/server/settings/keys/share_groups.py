@@ -14,42 +14,43 @@ class ShareGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        doc="A share member that was not heard of for this long is removed.",
+        doc="The coordinator removes a member of a share group that has sent no heartbeat for this "
+        "long.",
     )
     group_share_min_session_timeout_ms = setting(
         "group.share.min.session.timeout.ms",
         45000,
         kind=INT,
         at_least=1,
-        doc="The lowest share.session.timeout.ms of a group.",
+        doc="The smallest value that a group can set for share.session.timeout.ms.",
     )
     group_share_max_session_timeout_ms = setting(
         "group.share.max.session.timeout.ms",
         60000,
         kind=INT,
         at_least=1,
-        doc="The highest share.session.timeout.ms of a group.",
+        doc="The largest value that a group can set for share.session.timeout.ms.",
     )
     group_share_heartbeat_interval_ms = setting(
         "group.share.heartbeat.interval.ms",
         5000,
         kind=INT,
         at_least=1,
-        doc="How often a share member is told to heartbeat.",
+        doc="How often the members of a share group send heartbeats.",
     )
     group_share_min_heartbeat_interval_ms = setting(
         "group.share.min.heartbeat.interval.ms",
         5000,
         kind=INT,
         at_least=1,
-        doc="The lowest share.heartbeat.interval.ms of a group.",
+        doc="The smallest value that a group can set for share.heartbeat.interval.ms.",
     )
     group_share_max_heartbeat_interval_ms = setting(
         "group.share.max.heartbeat.interval.ms",
         15000,
         kind=INT,
         at_least=1,
-        doc="The highest share.heartbeat.interval.ms of a group.",
+        doc="The largest value that a group can set for share.heartbeat.interval.ms.",
     )
     group_share_assignment_interval_ms = setting(
         "group.share.assignment.interval.ms",
@@ -57,21 +58,21 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The shortest time between two assignments of a share group.",
+        doc="The shortest time between two computations of the target assignment of a share group.",
     )
     group_share_min_assignment_interval_ms = setting(
         "group.share.min.assignment.interval.ms",
         0,
         kind=INT,
         at_least=0,
-        doc="The lowest share.assignment.interval.ms of a group.",
+        doc="The smallest value that a group can set for share.assignment.interval.ms.",
     )
     group_share_max_assignment_interval_ms = setting(
         "group.share.max.assignment.interval.ms",
         15000,
         kind=INT,
         at_least=0,
-        doc="The highest share.assignment.interval.ms of a group.",
+        doc="The largest value that a group can set for share.assignment.interval.ms.",
     )
     group_share_delivery_count_limit = setting(
         "group.share.delivery.count.limit",
@@ -79,7 +80,8 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2,
         at_most=10,
-        doc="How often a record is offered before it is given up.",
+        doc="How many times a record is delivered to a share group before the broker gives up and "
+        "archives the record.",
     )
     group_share_min_delivery_count_limit = setting(
         "group.share.min.delivery.count.limit",
@@ -87,7 +89,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2,
         at_most=5,
-        doc="The lowest share.delivery.count.limit of a group.",
+        doc="The smallest value that a group can set for share.delivery.count.limit.",
     )
     group_share_max_delivery_count_limit = setting(
         "group.share.max.delivery.count.limit",
@@ -95,7 +97,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=5,
         at_most=25,
-        doc="The highest share.delivery.count.limit of a group.",
+        doc="The largest value that a group can set for share.delivery.count.limit.",
     )
     group_share_partition_max_record_locks = setting(
         "group.share.partition.max.record.locks",
@@ -103,7 +105,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=100,
         at_most=10000,
-        doc="Records of a partition that may be handed out at a time.",
+        doc="The maximum number of records per partition that can be in flight for a share group.",
     )
     group_share_min_partition_max_record_locks = setting(
         "group.share.min.partition.max.record.locks",
@@ -111,7 +113,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=100,
         at_most=2000,
-        doc="The lowest share.partition.max.record.locks of a group.",
+        doc="The smallest value that a group can set for share.partition.max.record.locks.",
     )
     group_share_max_partition_max_record_locks = setting(
         "group.share.max.partition.max.record.locks",
@@ -119,7 +121,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2000,
         at_most=10000,
-        doc="The highest share.partition.max.record.locks of a group.",
+        doc="The largest value that a group can set for share.partition.max.record.locks.",
     )
     group_share_record_lock_duration_ms = setting(
         "group.share.record.lock.duration.ms",
@@ -127,7 +129,8 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1000,
         at_most=3600000,
-        doc="How long a record is handed out before another member may have it.",
+        doc="How long a member of a share group holds a record before the record can be delivered "
+        "again.",
     )
     group_share_min_record_lock_duration_ms = setting(
         "group.share.min.record.lock.duration.ms",
@@ -135,7 +138,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1000,
         at_most=30000,
-        doc="The lowest share.record.lock.duration.ms of a group.",
+        doc="The smallest value that a group can set for share.record.lock.duration.ms.",
     )
     group_share_max_record_lock_duration_ms = setting(
         "group.share.max.record.lock.duration.ms",
@@ -143,14 +146,14 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=30000,
         at_most=3600000,
-        doc="The highest share.record.lock.duration.ms of a group.",
+        doc="The largest value that a group can set for share.record.lock.duration.ms.",
     )
     group_share_max_share_sessions = setting(
         "group.share.max.share.sessions",
         2000,
         kind=INT,
         at_least=1,
-        doc="Share sessions that this broker keeps at a time.",
+        doc="The maximum number of share sessions that this broker keeps.",
     )
     group_share_max_size = setting(
         "group.share.max.size",
@@ -158,5 +161,5 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1,
         at_most=1000,
-        doc="Members of a share group.",
+        doc="The maximum number of members in a share group.",
     )

@@ -17,29 +17,38 @@ class SslSettings(Declared):
         "ssl.keystore.location",
         kind=STRING,
         dynamic="per-broker",
-        doc="The file with this node's key and certificates: JKS, PKCS12 or PEM. Set on a running "
-        "broker, also to the same path, it is read again.",
+        doc="The JKS, PKCS12 or PEM file with this node's private key and certificates. Setting "
+        "the key on a running broker reloads the file, even if the path is unchanged.",
     )
-    ssl_keystore_password = _secret("ssl.keystore.password", "The password of that file.")
+    ssl_keystore_password = _secret("ssl.keystore.password", "The password of the key store file.")
     ssl_key_password = _secret(
-        "ssl.key.password", "The password of the private key, in JKS or PEM. Unset: the store's."
+        "ssl.key.password",
+        "The password of the private key in a JKS or PEM key store. It defaults to the key "
+        "store's password.",
     )
-    ssl_keystore_key = _secret("ssl.keystore.key", "The private key itself, as PEM.")
+    ssl_keystore_key = _secret(
+        "ssl.keystore.key",
+        "This node's private key as PEM text, as an alternative to a key store file.",
+    )
     ssl_keystore_certificate_chain = _secret(
-        "ssl.keystore.certificate.chain", "The certificates of that key as PEM, its own first."
+        "ssl.keystore.certificate.chain",
+        "The certificate chain for ssl.keystore.key as PEM text, starting with the node's own "
+        "certificate.",
     )
     ssl_truststore_location = optional(
         "ssl.truststore.location",
         kind=STRING,
         dynamic="per-broker",
-        doc="The file with the trusted certificates: JKS, PKCS12 or PEM. Without a trust store the "
-        "system's authorities are trusted.",
+        doc="The JKS, PKCS12 or PEM file with the trusted certificates. Without a trust store, the "
+        "node trusts the system's certificate authorities.",
     )
     ssl_truststore_password = _secret(
-        "ssl.truststore.password", "The password of that file; JKS is read without it, too."
+        "ssl.truststore.password",
+        "The password of the trust store file. A JKS file can also be read without it.",
     )
     ssl_truststore_certificates = _secret(
-        "ssl.truststore.certificates", "The trusted certificates themselves, as PEM."
+        "ssl.truststore.certificates",
+        "The trusted certificates as PEM text, as an alternative to a trust store file.",
     )
     ssl_client_auth = setting(
         "ssl.client.auth",
@@ -47,49 +56,53 @@ class SslSettings(Declared):
         kind=STRING,
         one_of=("required", "requested", "none"),
         dynamic="per-broker",
-        doc="Whether clients must, may or need not show a certificate. A listener with SASL_SSL "
-        "asks for one only by the key with its own prefix.",
+        doc="Whether a client certificate is required, optional (requested) or not used (none). A "
+        "SASL_SSL listener uses this key only if it has that listener's prefix.",
     )
     ssl_principal_mapping_rules = setting(
         "ssl.principal.mapping.rules",
         "DEFAULT",
         kind=STRING,
-        doc="Rules that shorten the subjects of certificates to user names: "
-        "RULE:pattern/replacement/[LU] or DEFAULT, with commas between. Whom none fits is refused.",
+        doc="Comma-separated rules that map a certificate's subject to a user name. Each rule is "
+        "RULE:pattern/replacement/[LU] or DEFAULT. A client whose subject matches no rule is "
+        "rejected.",
     )
     ssl_enabled_protocols = setting(
         "ssl.enabled.protocols",
         ("TLSv1.2", "TLSv1.3"),
         kind=LIST,
         dynamic="per-broker",
-        doc="The versions of TLS on offer. Older ones may be named, and are never spoken.",
+        doc="The TLS versions that the node offers. Versions before 1.2 may be listed but are "
+        "never used.",
     )
     ssl_cipher_suites = setting(
         "ssl.cipher.suites",
         (),
         kind=LIST,
         dynamic="per-broker",
-        doc="The cipher suites on offer, by Java's names. Empty: those with forward secrecy.",
+        doc="The cipher suites that the node offers, by their Java names. An empty list selects "
+        "the suites with forward secrecy.",
     )
     ssl_endpoint_identification_algorithm = setting(
         "ssl.endpoint.identification.algorithm",
         "https",
         kind=STRING,
         dynamic="per-broker",
-        doc="https: the certificate of another node must name the host that this one connects to. "
-        "Empty: it need not.",
+        doc="With https, this node checks that another node's certificate matches the host that it "
+        "connects to. An empty value disables the check.",
     )
     ssl_allow_dn_changes = setting(
         "ssl.allow.dn.changes",
         False,
         kind=BOOLEAN,
-        doc="Whether a running broker takes a certificate with another subject.",
+        doc="Whether a running broker accepts a new certificate with a different subject.",
     )
     ssl_allow_san_changes = setting(
         "ssl.allow.san.changes",
         False,
         kind=BOOLEAN,
-        doc="Whether a running broker takes a certificate with fewer alternative names.",
+        doc="Whether a running broker accepts a new certificate that lacks some of the current "
+        "subject alternative names.",
     )
 
 

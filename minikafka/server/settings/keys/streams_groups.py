@@ -12,42 +12,43 @@ class StreamsGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        doc="A streams member that was not heard of for this long is removed.",
+        doc="The coordinator removes a member of a streams group that has sent no heartbeat for "
+        "this long.",
     )
     group_streams_min_session_timeout_ms = setting(
         "group.streams.min.session.timeout.ms",
         45000,
         kind=INT,
         at_least=1,
-        doc="The lowest streams.session.timeout.ms of a group.",
+        doc="The smallest value that a group can set for streams.session.timeout.ms.",
     )
     group_streams_max_session_timeout_ms = setting(
         "group.streams.max.session.timeout.ms",
         60000,
         kind=INT,
         at_least=1,
-        doc="The highest streams.session.timeout.ms of a group.",
+        doc="The largest value that a group can set for streams.session.timeout.ms.",
     )
     group_streams_heartbeat_interval_ms = setting(
         "group.streams.heartbeat.interval.ms",
         5000,
         kind=INT,
         at_least=1,
-        doc="How often a streams member is told to heartbeat.",
+        doc="How often the members of a streams group send heartbeats.",
     )
     group_streams_min_heartbeat_interval_ms = setting(
         "group.streams.min.heartbeat.interval.ms",
         5000,
         kind=INT,
         at_least=1,
-        doc="The lowest streams.heartbeat.interval.ms of a group.",
+        doc="The smallest value that a group can set for streams.heartbeat.interval.ms.",
     )
     group_streams_max_heartbeat_interval_ms = setting(
         "group.streams.max.heartbeat.interval.ms",
         15000,
         kind=INT,
         at_least=1,
-        doc="The highest streams.heartbeat.interval.ms of a group.",
+        doc="The largest value that a group can set for streams.heartbeat.interval.ms.",
     )
     group_streams_assignment_interval_ms = setting(
         "group.streams.assignment.interval.ms",
@@ -55,47 +56,49 @@ class StreamsGroupSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The shortest time between two assignments of a streams group.",
+        doc="The shortest time between two computations of the target assignment of a streams "
+        "group.",
     )
     group_streams_min_assignment_interval_ms = setting(
         "group.streams.min.assignment.interval.ms",
         0,
         kind=INT,
         at_least=0,
-        doc="The lowest streams.assignment.interval.ms of a group.",
+        doc="The smallest value that a group can set for streams.assignment.interval.ms.",
     )
     group_streams_max_assignment_interval_ms = setting(
         "group.streams.max.assignment.interval.ms",
         15000,
         kind=INT,
         at_least=0,
-        doc="The highest streams.assignment.interval.ms of a group.",
+        doc="The largest value that a group can set for streams.assignment.interval.ms.",
     )
     group_streams_initial_rebalance_delay_ms = setting(
         "group.streams.initial.rebalance.delay.ms",
         3000,
         kind=INT,
         at_least=0,
-        doc="How long the first rebalance of a streams group waits for more members.",
+        doc="How long the coordinator waits for more members before the first rebalance of a "
+        "streams group.",
     )
     group_streams_max_size = setting(
         "group.streams.max.size",
         INT_MAX,
         kind=INT,
         at_least=1,
-        doc="Members of a streams group.",
+        doc="The maximum number of members in a streams group.",
     )
     group_streams_num_standby_replicas = setting(
         "group.streams.num.standby.replicas",
         0,
         kind=INT,
         at_least=0,
-        doc="Standby copies of each task.",
+        doc="The number of standby copies of each task in a streams group.",
     )
     group_streams_max_standby_replicas = setting(
         "group.streams.max.standby.replicas",
         2,
         kind=INT,
         at_least=0,
-        doc="The highest streams.num.standby.replicas of a group.",
+        doc="The largest value that a group can set for streams.num.standby.replicas.",
     )

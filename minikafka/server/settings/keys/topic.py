@@ -56,8 +56,8 @@ class TopicKeys(Declared):
         kind=POLICIES,
         one_of=CLEANUP_POLICIES,
         synonyms=("log.cleanup.policy",),
-        doc="delete: old segments go by age and size; compact: the newest record of each key "
-        "stays; both; or neither.",
+        doc="How old data is removed. The policy delete removes segments by age and size, and "
+        "compact keeps the latest record for each key. The list can contain both or neither.",
     )
     compression_type = setting(
         "compression.type",
@@ -65,7 +65,8 @@ class TopicKeys(Declared):
         kind=STRING,
         one_of=COMPRESSION_TYPES,
         synonyms=("compression.type",),
-        doc="The codec in which batches are stored; producer: as they came.",
+        doc="The codec with which the broker stores batches. The value producer keeps the codec "
+        "that the producer used.",
     )
     compression_gzip_level = setting(
         "compression.gzip.level",
@@ -73,7 +74,8 @@ class TopicKeys(Declared):
         kind=INT,
         check=gzip_level_reason,
         synonyms=("compression.gzip.level",),
-        doc="The gzip level, 1 to 9, where compression.type is gzip. -1: zlib's own.",
+        doc="The level from 1 to 9 that the broker uses if compression.type is gzip. -1 selects "
+        "zlib's default.",
     )
     compression_lz4_level = setting(
         "compression.lz4.level",
@@ -82,7 +84,7 @@ class TopicKeys(Declared):
         at_least=1,
         at_most=17,
         synonyms=("compression.lz4.level",),
-        doc="The lz4 level where compression.type is lz4.",
+        doc="The level that the broker uses if compression.type is lz4.",
     )
     compression_zstd_level = setting(
         "compression.zstd.level",
@@ -91,7 +93,7 @@ class TopicKeys(Declared):
         at_least=-131072,
         at_most=22,
         synonyms=("compression.zstd.level",),
-        doc="The zstd level where compression.type is zstd.",
+        doc="The level that the broker uses if compression.type is zstd.",
     )
     delete_retention_ms = setting(
         "delete.retention.ms",
@@ -99,7 +101,6 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.cleaner.delete.retention.ms",),
-        hostile=(0, 1000),
         doc="How long compaction keeps tombstones and transaction markers.",
     )
     file_delete_delay_ms = setting(
@@ -108,7 +109,6 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.segment.delete.delay.ms",),
-        hostile=(0, 60000),
         doc="How long the files of a deleted segment stay on disk.",
     )
     flush_messages = setting(
@@ -117,8 +117,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=1,
         synonyms=("log.flush.interval.messages",),
-        hostile=(1, LONG_MAX),
-        doc="fsync after so many records. By default replication alone gives durability.",
+        doc="The broker calls fsync on a log after this many records. By default it relies on "
+        "replication for durability instead.",
     )
     flush_ms = setting(
         "flush.ms",
@@ -126,15 +126,15 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.flush.interval.ms",),
-        hostile=(0, 1000, LONG_MAX),
-        doc="fsync at the latest after this time.",
+        doc="The longest time that the broker waits before it calls fsync on new records.",
     )
     follower_replication_throttled_replicas = setting(
         "follower.replication.throttled.replicas",
         (),
         kind=LIST,
         check=throttled_replicas_reason,
-        doc="Replicas whose fetching is throttled: partition:broker pairs, or * for all.",
+        doc="The replicas that are throttled when they fetch as followers, as partition:broker "
+        "pairs or * for all.",
     )
     index_interval_bytes = setting(
         "index.interval.bytes",
@@ -142,15 +142,16 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=0,
         synonyms=("log.index.interval.bytes",),
-        hostile=(0, 100, 4096),
-        doc="An index entry is written each time so many bytes were appended.",
+        doc="The broker adds an entry to the offset index each time it has appended this many "
+        "bytes.",
     )
     leader_replication_throttled_replicas = setting(
         "leader.replication.throttled.replicas",
         (),
         kind=LIST,
         check=throttled_replicas_reason,
-        doc="Replicas to which sending is throttled: partition:broker pairs, or * for all.",
+        doc="The replicas that are throttled when they send data as leaders, as partition:broker "
+        "pairs or * for all.",
     )
     local_retention_bytes = setting(
         "local.retention.bytes",
@@ -159,7 +160,8 @@ class TopicKeys(Declared):
         at_least=-2,
         synonyms=("log.local.retention.bytes",),
         acted_upon=False,
-        doc="Tiered storage: bytes that stay on local disks. -2: retention.bytes.",
+        doc="With tiered storage, how many bytes of a partition stay on local disk. -2 means "
+        "retention.bytes.",
     )
     local_retention_ms = setting(
         "local.retention.ms",
@@ -168,7 +170,7 @@ class TopicKeys(Declared):
         at_least=-2,
         synonyms=("log.local.retention.ms",),
         acted_upon=False,
-        doc="Tiered storage: how long segments stay on local disks. -2: retention.ms.",
+        doc="With tiered storage, how long segments stay on local disk. -2 means retention.ms.",
     )
     max_compaction_lag_ms = setting(
         "max.compaction.lag.ms",
@@ -176,7 +178,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=1,
         synonyms=("log.cleaner.max.compaction.lag.ms",),
-        doc="Records older than this make their log due for compaction.",
+        doc="A log becomes eligible for compaction when it has uncompacted records that are older "
+        "than this.",
     )
     max_message_bytes = setting(
         "max.message.bytes",
@@ -184,8 +187,8 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=0,
         synonyms=("message.max.bytes",),
-        hostile=(500, 1048588),
-        doc="The largest record batch that is accepted, its 12-byte log overhead included.",
+        doc="The size of the largest record batch that the broker accepts, including the batch's "
+        "12 bytes of log overhead.",
     )
     message_timestamp_after_max_ms = setting(
         "message.timestamp.after.max.ms",
@@ -193,7 +196,7 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.message.timestamp.after.max.ms",),
-        doc="Records whose timestamp lies further in the future are refused.",
+        doc="The broker rejects records whose timestamp is more than this far in the future.",
     )
     message_timestamp_before_max_ms = setting(
         "message.timestamp.before.max.ms",
@@ -201,7 +204,7 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.message.timestamp.before.max.ms",),
-        doc="Records whose timestamp lies further in the past are refused.",
+        doc="The broker rejects records whose timestamp is more than this far in the past.",
     )
     message_timestamp_type = setting(
         "message.timestamp.type",
@@ -209,7 +212,8 @@ class TopicKeys(Declared):
         kind=STRING,
         one_of=TIMESTAMP_TYPES,
         synonyms=("log.message.timestamp.type",),
-        doc="CreateTime: a record's timestamp is its producer's; LogAppendTime: the broker's.",
+        doc="With CreateTime, records keep the producer's timestamp. With LogAppendTime, the "
+        "broker sets the timestamp when it appends them.",
     )
     min_cleanable_dirty_ratio = setting(
         "min.cleanable.dirty.ratio",
@@ -218,7 +222,8 @@ class TopicKeys(Declared):
         at_least=0,
         at_most=1,
         synonyms=("log.cleaner.min.cleanable.ratio",),
-        doc="A log is compacted when so large a part of it has not been compacted yet.",
+        doc="A log becomes eligible for compaction when this fraction of it has not been compacted "
+        "yet.",
     )
     min_compaction_lag_ms = setting(
         "min.compaction.lag.ms",
@@ -226,7 +231,7 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.cleaner.min.compaction.lag.ms",),
-        doc="Records younger than this are not compacted away.",
+        doc="Compaction does not remove records that are younger than this.",
     )
     min_insync_replicas = setting(
         "min.insync.replicas",
@@ -234,44 +239,47 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=1,
         synonyms=("min.insync.replicas",),
-        hostile=(1, 2),
-        doc="So many replicas must be in sync for a produce with acks=all to be accepted.",
+        doc="The leader rejects writes with acks=all while fewer than this many replicas are in "
+        "sync.",
     )
     preallocate = setting(
         "preallocate",
         False,
         kind=BOOLEAN,
         synonyms=("log.preallocate",),
-        doc="Give a new segment its full size at once.",
+        doc="Whether the broker allocates the full size of a segment file when it creates the "
+        "file.",
     )
     remote_log_copy_disable = setting(
         "remote.log.copy.disable",
         False,
         kind=BOOLEAN,
         acted_upon=False,
-        doc="Tiered storage: copy nothing more.",
+        doc="With tiered storage, whether to stop copying this topic's segments to remote storage.",
     )
     remote_log_delete_on_disable = setting(
         "remote.log.delete.on.disable",
         False,
         kind=BOOLEAN,
         acted_upon=False,
-        doc="Tiered storage: delete what was copied when the topic leaves it.",
+        doc="Whether the topic's remote data is deleted when tiered storage is turned off for the "
+        "topic.",
     )
     remote_storage_enable = setting(
         "remote.storage.enable",
         False,
         kind=BOOLEAN,
         acted_upon=False,
-        doc="Tiered storage for this topic. minikafka has none.",
+        doc="Whether the topic uses tiered storage. minikafka has no tiered storage and rejects "
+        "true.",
     )
     retention_bytes = setting(
         "retention.bytes",
         -1,
         kind=LONG,
         synonyms=("log.retention.bytes",),
-        hostile=(-1, 2000000),
-        doc="The oldest segments are deleted while a partition's log is larger. -1: no bound.",
+        doc="The broker deletes a partition's oldest segments while its log is larger than this. "
+        "-1 means no limit.",
     )
     retention_ms = setting(
         "retention.ms",
@@ -279,8 +287,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=-1,
         synonyms=("log.retention.ms",),
-        hostile=(1, 1000, 604800000),
-        doc="Segments whose newest record is older are deleted. -1: never.",
+        doc="The broker deletes a segment when its newest record is older than this. -1 means no "
+        "limit.",
     )
     segment_bytes = setting(
         "segment.bytes",
@@ -288,8 +296,7 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=1048576,
         synonyms=("log.segment.bytes",),
-        hostile=(1048576, 1073741824),
-        doc="The size at which a segment is rolled.",
+        doc="The broker starts a new segment when the active segment reaches this size.",
     )
     segment_index_bytes = setting(
         "segment.index.bytes",
@@ -297,8 +304,8 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=4,
         synonyms=("log.index.size.max.bytes",),
-        hostile=(24, 10485760),
-        doc="The size of an offset index; a segment whose index is full is rolled.",
+        doc="The maximum size of a segment's offset index. The broker starts a new segment when "
+        "the index is full.",
     )
     segment_jitter_ms = setting(
         "segment.jitter.ms",
@@ -306,7 +313,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.roll.jitter.ms",),
-        doc="At most so much is taken off segment.ms by chance.",
+        doc="The upper limit of a random amount that is subtracted from segment.ms, so that "
+        "partitions do not all roll together.",
     )
     segment_ms = setting(
         "segment.ms",
@@ -314,13 +322,13 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=1,
         synonyms=("log.roll.ms",),
-        hostile=(1, 1000, 604800000),
-        doc="The age at which a segment is rolled.",
+        doc="The broker starts a new segment when the active segment reaches this age.",
     )
     unclean_leader_election_enable = setting(
         "unclean.leader.election.enable",
         False,
         kind=BOOLEAN,
         synonyms=("unclean.leader.election.enable",),
-        doc="A replica that is not in sync may lead when no other is left, at the price of data.",
+        doc="Whether an out-of-sync replica can become the leader when no in-sync replica is "
+        "available. This can lose acknowledged records.",
     )

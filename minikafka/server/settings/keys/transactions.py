@@ -11,8 +11,7 @@ class TransactionSettings(Declared):
         kind=INT,
         at_least=1,
         dynamic="cluster-wide",
-        hostile=(1000, 86400000),
-        doc="How long a partition remembers a producer that writes nothing any more.",
+        doc="How long a partition keeps the state of a producer that has stopped writing to it.",
     )
     producer_id_expiration_check_interval_ms = setting(
         "producer.id.expiration.check.interval.ms",
@@ -20,27 +19,27 @@ class TransactionSettings(Declared):
         kind=INT,
         at_least=1,
         internal=True,
-        doc="How often such producers are looked for.",
+        doc="How often the broker removes expired producer state.",
     )
     transaction_max_timeout_ms = setting(
         "transaction.max.timeout.ms",
         900000,
         kind=INT,
         at_least=1,
-        doc="The longest transaction timeout that a producer may ask for.",
+        doc="The longest transaction timeout that a producer can request.",
     )
     transactional_id_expiration_ms = setting(
         "transactional.id.expiration.ms",
         604800000,
         kind=INT,
         at_least=1,
-        doc="How long a transactional id without transactions is remembered.",
+        doc="How long the coordinator keeps a transactional id that has had no transactions.",
     )
     transaction_two_phase_commit_enable = setting(
         "transaction.two.phase.commit.enable",
         False,
         kind=BOOLEAN,
-        doc="Allow transactions that never time out (KIP-939).",
+        doc="Whether Kafka allows two-phase commit transactions, which never time out (KIP-939).",
         acted_upon=False,
         relied_upon=True,
     )
@@ -49,63 +48,66 @@ class TransactionSettings(Declared):
         True,
         kind=BOOLEAN,
         dynamic="cluster-wide",
-        doc="Ask the coordinator whether a partition is part of a transaction before it is "
-        "written to (KIP-890).",
+        doc="Whether the leader checks with the coordinator that a partition is part of a "
+        "transaction before it appends transactional records (KIP-890).",
     )
     add_partitions_to_txn_retry_backoff_ms = setting(
         "add.partitions.to.txn.retry.backoff.ms",
         20,
         kind=INT,
         at_least=1,
-        doc="The pause before a concurrent transaction's partition is added again on its behalf.",
+        doc="How long the broker waits before it retries adding a partition to a producer's "
+        "transaction after CONCURRENT_TRANSACTIONS.",
     )
     add_partitions_to_txn_retry_backoff_max_ms = setting(
         "add.partitions.to.txn.retry.backoff.max.ms",
         100,
         kind=INT,
         at_least=0,
-        doc="How long that is tried before the client is told.",
+        doc="How long the broker keeps retrying to add a partition to a transaction before it "
+        "returns the error to the producer.",
     )
     transaction_abort_timed_out_transaction_cleanup_interval_ms = setting(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         10000,
         kind=INT,
         at_least=1,
-        doc="How often transactions that took too long are searched for and aborted.",
+        doc="How often the coordinator aborts transactions that have timed out.",
     )
     transaction_remove_expired_transaction_cleanup_interval_ms = setting(
         "transaction.remove.expired.transaction.cleanup.interval.ms",
         3600000,
         kind=INT,
         at_least=1,
-        doc="How often expired transactional ids are searched for.",
+        doc="How often the coordinator removes expired transactional ids.",
     )
     transaction_state_log_num_partitions = setting(
         "transaction.state.log.num.partitions",
         50,
         kind=INT,
         at_least=1,
-        hostile=(1, 3),
-        doc="Partitions of __transaction_state, fixed when that topic is created.",
+        doc="The number of partitions of __transaction_state. It applies only when that topic is "
+        "created.",
     )
     transaction_state_log_replication_factor = setting(
         "transaction.state.log.replication.factor",
         3,
         kind=SHORT,
         at_least=1,
-        doc="Replicas of __transaction_state; it is not created before there are so many brokers.",
+        doc="The replication factor of __transaction_state. The topic is not created until this "
+        "many brokers are available.",
     )
     transaction_state_log_min_isr = setting(
         "transaction.state.log.min.isr",
         2,
         kind=INT,
         at_least=1,
-        doc="min.insync.replicas of __transaction_state.",
+        doc="The value of min.insync.replicas for __transaction_state.",
     )
     transaction_state_log_segment_bytes = setting(
         "transaction.state.log.segment.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="Segment size of __transaction_state.",
+        doc="The segment size of __transaction_state.",
     )
