@@ -1,9 +1,9 @@
-"""python -m minikafka.protocol: looks at the protocol from outside.
+"""python -m minikafka.protocol: inspect and check the wire protocol codecs.
 
-check FILE.jsonl[.gz]…   runs vectors through the codecs, prints the first differences and, as the
-                         last line, `N passed, N failed`; exit status 1 if any failed
-table                    prints the tables of docs/protocol.md
-show CLASS VERSION       prints the compiled decoder and encoder of a message
+check FILE.jsonl[.gz]…   Check the codecs against test vectors. Print the first differences, then
+                         `N passed, N failed`. Exit with status 1 if any vector failed.
+table                    Print the tables of docs/protocol.md.
+show CLASS VERSION       Print the generated decoder and encoder of a message.
 """
 
 from __future__ import annotations

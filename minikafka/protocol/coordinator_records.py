@@ -88,7 +88,7 @@ def _read_int16(buffer: Buffer) -> int:
     try:
         number: int = _int16.unpack_from(buffer)[0]
     except LayoutError as error:
-        raise MalformedMessage("a coordinator record of less than two bytes") from error
+        raise MalformedMessage("a coordinator record is shorter than two bytes") from error
     return number
 
 

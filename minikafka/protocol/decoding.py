@@ -271,7 +271,7 @@ class DecoderCompiler:
         source = self._source
         count = self._count(flexible)
         least = least_bytes_of(field, self._version, flexible, element=True)
-        assert least > 0, f"{where}: elements of no bytes would leave their count unbounded"
+        assert least > 0, f"{where}: empty elements would make the array length unbounded"
         size = count if least == 1 else f"{count} * {least}"
         with source.block(f"if {count} >= 0:"):
             source.add(f"if {size} > end - p: raise too_many({where!r}, {count})")

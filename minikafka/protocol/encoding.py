@@ -50,7 +50,7 @@ def _unencodable(name: str, version: int, cause: object) -> UnencodableMessage:
 
 
 def _unsupported(where: str, version: int) -> UnsupportedVersion:
-    return UnsupportedVersion(f"{where} is set, which version {version} cannot carry")
+    return UnsupportedVersion(f"{where} is set, but version {version} does not have that field")
 
 
 _NAMES: Final[dict[str, Any]] = {
@@ -294,7 +294,7 @@ class EncoderCompiler:
         self._source.add(f"{condition}{self._out}.append({content})")
 
     def _records(self, value: str, flexible: bool, nullable: bool) -> None:
-        assert self._out == "out", "records in a tagged field would have to be joined"
+        assert self._out == "out", "records are not supported in a tagged field"
         source = self._source
         content = source.fresh("x")
         source.add(f"{content} = {value}")

@@ -32,7 +32,7 @@ def split_request(frame: Buffer) -> tuple[RequestHeader, int]:
     try:
         header_version = request_header_version(key, version)
     except ValueError as error:
-        raise UnsupportedVersion(f"no api has key {key}") from error
+        raise UnsupportedVersion(f"unknown API key {key}") from error
     return decoder(RequestHeader, header_version)(frame)
 
 

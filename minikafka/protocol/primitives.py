@@ -127,7 +127,7 @@ def read_tag(buffer: Buffer, position: int, previous: int) -> tuple[int, int, in
     first = buffer[position]
     size, position = uvarint(buffer, position + 1, first)
     if tag <= previous:
-        raise MalformedMessage(f"tag {tag} after tag {previous}")
+        raise MalformedMessage(f"tagged fields are out of order: tag {tag} after tag {previous}")
     end = position + size
     if end > len(buffer):
         raise MalformedMessage(f"tag {tag} of {size} bytes exceeds the buffer")
@@ -237,14 +237,16 @@ def too_many(field: str, count: int) -> MalformedMessage:
 
 def too_long(field: str, length: int) -> MalformedMessage:
     """Create the error for a length that exceeds the buffer or the limit of its type."""
-    return MalformedMessage(f"{field} announces {length} bytes, more than there may be")
+    return MalformedMessage(
+        f"{field} announces {length} bytes, which exceeds the buffer or the limit of its type"
+    )
 
 
 def too_long_text(field: str, length: int) -> UnencodableMessage:
     """Create the error for a string that is too long for Kafka to decode."""
-    return UnencodableMessage(f"{field} has {length} bytes, more than a string may have")
+    return UnencodableMessage(f"{field} has {length} bytes, which exceeds the limit for a string")
 
 
 def wrong_tag_size(tag: int) -> MalformedMessage:
     """Create the error for a known tagged field whose value does not match its declared size."""
-    return MalformedMessage(f"tag {tag} does not have the size it announces")
+    return MalformedMessage(f"tag {tag} does not have its declared size")

@@ -96,7 +96,9 @@ class Fault:
 
         def attempt() -> None:
             if self.hits < hits:
-                raise NotReadyError(f"{self.text} has hit {self.hits} of {hits} requests")
+                raise NotReadyError(
+                    f"the fault '{self.text}' has affected {self.hits} of {hits} requests"
+                )
 
         expect(attempt, timeout)
 

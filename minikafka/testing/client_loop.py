@@ -79,9 +79,11 @@ class ClientLoop:
             return await begin()
 
         if self._is_closed:
-            raise RuntimeError("this client is closed: its test, or its `with` block, has ended")
+            raise RuntimeError("this client is closed because its test or `with` block has ended")
         if real_os.getpid() != self._pid:
-            raise RuntimeError("this client belongs to the parent process: connect another")
+            raise RuntimeError(
+                "this client was opened before a fork; open a new one in this process"
+            )
         return asyncio.run_coroutine_threadsafe(run(), self._loop)
 
     def close(self) -> None:

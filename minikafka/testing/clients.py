@@ -155,8 +155,8 @@ async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None)
         if not deadline.expired():
             raise
     raise WaitTimeout(
-        f"after {limit_s:g} s: {_standstill(reader._target)} "
-        "(to wait longer, set its `read_timeout` or --minikafka-timeout)"
+        f"timed out after {limit_s:g} s: {_standstill(reader._target)} "
+        "(to wait longer, set the consumer's `read_timeout` or --minikafka-timeout)"
     )
 
 
@@ -168,26 +168,26 @@ def _standstill(consumer: Any) -> str:
     sought = [*settings.topics, *([settings.pattern.pattern] if settings.pattern else [])]
     states = [
         f"{place.topic}-{place.partition} "
-        + {None: "was not fetched", 0: "is read to its end"}.get(lag, f"has {lag} more (paused?)")
+        + {None: "was not fetched", 0: "has no new records"}.get(lag, f"has lag {lag} (paused?)")
         for place in sorted(consumer.assignment)
         for lag in [consumer.lag(place)]
     ]
     return (
-        f"{consumer._config.client_id} has got no record"
+        f"{consumer._config.client_id} received no record"
         + (f" from {', '.join(sought)}" if sought else "")
         + (f" in the group {settings.group_id}" if settings.group_id else "")
-        + f"; {', '.join(states) or 'it has no partitions'}"
+        + f"; {', '.join(states) or 'it has no assigned partitions'}"
     )
 
 
 def _queue_standstill(consumer: Any) -> str:
     settings = consumer._settings
     places = ", ".join(f"{topic}-{index}" for topic, index in consumer.assignment)
-    reads = f"it reads {places}" if places else "it has no partitions"
+    reads = f"it is assigned {places}" if places else "it has no assigned partitions"
     if held := consumer.metrics().get("records-held"):
         reads += f", and has not acknowledged {held:g} records"
     return (
-        f"{consumer._config.client_id} has got no record from {', '.join(settings.topics)} in the "
+        f"{consumer._config.client_id} received no record from {', '.join(settings.topics)} in the "
         f"share group {settings.group}; {consumer.problem or reads}"
     )
 

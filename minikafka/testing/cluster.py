@@ -149,7 +149,7 @@ class Cluster:
                 or the platform is Windows.
         """
         if self._resources is not None:
-            raise ClusterError("the cluster is running already")
+            raise ClusterError("the cluster is already running")
         with ExitStack() as resources:
             ports, metrics = reserve_ports(self.options.configs, self.options.port, resources)
             nodes, self.keys = _launch(self.options, ports, metrics, self._launcher, resources)
@@ -374,10 +374,12 @@ class Cluster:
 
         def attempt() -> list[Record]:
             if topic not in self._nodes.view().topics:
-                raise NotReadyError(f"there is no topic {topic}")
+                raise NotReadyError(f"topic {topic} does not exist")
             records = self._inspector.records(topic, None, committed=True)
             if len(records) < count:
-                raise NotReadyError(f"{topic} has {len(records)} of {count} records")
+                raise NotReadyError(
+                    f"topic {topic} has only {len(records)} of {count} expected records"
+                )
             return records
 
         return expect(attempt, timeout)
@@ -459,7 +461,7 @@ class Cluster:
             records = expect(lambda: self._inspector.records_if_any(topic, committed=True), timeout)
         found = [each.value for each in records]
         if found != wanted and (ordered or sorted(found, key=repr) != sorted(wanted, key=repr)):
-            raise AssertionError(f"{topic} has {found}, expected {wanted}")
+            raise AssertionError(f"topic {topic} has the values {found}, but expected {wanted}")
 
     def assert_no_records(
         self, topic: str, *, during: Duration = "1s", committed: bool = True
@@ -482,7 +484,7 @@ class Cluster:
             __tracebackhide__ = True
             if records := retry(lambda: self._inspector.records_if_any(topic, committed=committed)):
                 values = [each.value for each in records]
-                raise AssertionError(f"{topic} has {values}, expected no record")
+                raise AssertionError(f"topic {topic} should be empty, but has the values {values}")
 
         keep_checking(check, seconds(during))
 
@@ -523,7 +525,9 @@ class Cluster:
             ClusterError: A transaction is open, or an active fault impairs a node.
         """
         if self._active_faults.harms_nodes:
-            raise ClusterError("a snapshot needs all nodes: end the faults first")
+            raise ClusterError(
+                "cannot take a snapshot while a fault impairs a node; end the faults first"
+            )
         return self._state.snapshot()
 
     def restore(
@@ -549,7 +553,7 @@ class Cluster:
             ValueError: The snapshot belongs to another cluster.
         """
         if os.path.dirname(snapshot.directory) != self._nodes.directory:
-            raise ValueError("this is a snapshot of another cluster")
+            raise ValueError("cannot restore a snapshot that was taken of another cluster")
         self._active_faults.end_all()
         return self._state.restore(snapshot, _as_collection(keep), spare_producers=spare_producers)
 

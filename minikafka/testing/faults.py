@@ -209,7 +209,7 @@ class Faults:
         """
         rate, latency_s = bytes_per_second, seconds(latency)
         if not (latency_s if rate is None else rate) > 0:
-            raise ValueError("slow() needs a latency, or a bytes_per_second above 0")
+            raise ValueError("slow() needs a latency or a bytes_per_second that is greater than 0")
         links = _links(
             self._nodes, node, which, latency_s=latency_s, bytes_per_s=rate and float(rate)
         )
@@ -502,7 +502,9 @@ class Faults:
                 granted this permission.
         """
         begin, undo = self._access.revoked(user, [] if right is None else [right])
-        return self._active.begin(f"{user} loses {right or 'all rights'}", undo, first=begin)
+        return self._active.begin(
+            f"revoke {right or 'all permissions'} from {user}", undo, first=begin
+        )
 
     def change_password(self, user: str, password: str = "changed") -> Fault:
         """Change a user's PLAIN or SCRAM password, so that new connections with the old one fail.
@@ -603,7 +605,7 @@ def _links(nodes: Nodes, node: int | None, which: Connections, **effect: Any) ->
     outward = LinkFault(own, others, client, **effect)
     directions = {"in": [inward], "out": [outward], "both": [inward, outward]}
     if which.get("direction", "both") not in directions:
-        raise ValueError(f'direction is "in", "out" or "both", not {which["direction"]!r}')
+        raise ValueError(f'direction must be "in", "out" or "both", not {which["direction"]!r}')
     return directions[which.get("direction", "both")]
 
 
@@ -615,7 +617,9 @@ def _check(which: Connections | Requests, kind: type) -> None:
     """
     for name, value in which.items():
         if name not in kind.__annotations__:
-            raise TypeError(f"unknown selector {name!r}; there are {list(kind.__annotations__)}")
+            raise TypeError(
+                f"unknown selector {name!r}; the valid selectors are {list(kind.__annotations__)}"
+            )
         if name in ("client", "topic") and not isinstance(value, str):
             raise TypeError(f"{name} must be a string, not {value!r}")
         if name in ("partition", "count", "skip") and not (

@@ -94,14 +94,17 @@ class HttpApi(ThreadingTCPServer):
                 _find(self._faults, number, "fault").end()
             case _:
                 paths = [f"/{name}" for name in _CALLS] + [f"/faults/{name}" for name in _FAULTS]
-                raise _Refused(HTTPStatus.NOT_FOUND, f"POST to one of {' '.join(paths)}")
+                raise _Refused(
+                    HTTPStatus.NOT_FOUND,
+                    f"unknown route; send a POST request to one of {' '.join(paths)}",
+                )
         return None
 
     def _call(self, name: str, arguments: dict[str, Any]) -> object:
         if name == "restore":
             arguments["snapshot"] = _find(self._snapshots, arguments.get("snapshot"), "snapshot")
         if name == "client_settings" and arguments.get("client") not in PLAIN_DATA:
-            raise ValueError(f"client is one of {', '.join(PLAIN_DATA)}")
+            raise ValueError(f"client must be one of {', '.join(PLAIN_DATA)}")
         result = getattr(self._cluster, name)(**arguments)
         if name in ("reset", "restore"):
             self._faults.clear()
@@ -151,9 +154,13 @@ class _Handler(BaseHTTPRequestHandler):
     def _read_body(self) -> bytes:
         size = self.headers.get("Content-Length", "0")
         if "Transfer-Encoding" in self.headers or not size.isdecimal():
-            raise _Refused(HTTPStatus.LENGTH_REQUIRED, "a body needs a Content-Length")
+            raise _Refused(
+                HTTPStatus.LENGTH_REQUIRED, "the request must have a Content-Length header"
+            )
         if int(size) > _BODY_MAX_BYTES:
-            raise _Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "a body may have up to 1 MiB")
+            raise _Refused(
+                HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the request body must not exceed 1 MiB"
+            )
         return self.rfile.read(int(size))
 
     def _refuse_web_pages(self) -> None:
@@ -165,7 +172,7 @@ class _Handler(BaseHTTPRequestHandler):
         host = self.headers.get("Host", "").partition(":")[0].lower()
         site = self.headers.get("Sec-Fetch-Site", "none")
         if "Origin" in self.headers or site != "none" or host not in (HOST, "localhost"):
-            raise _Refused(HTTPStatus.FORBIDDEN, "requests of web pages are refused")
+            raise _Refused(HTTPStatus.FORBIDDEN, "requests from web pages are not allowed")
 
 
 def _find(known: dict[str, T], number: object, what: str) -> T:

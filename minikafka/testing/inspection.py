@@ -78,7 +78,9 @@ class Inspector:
         def attempt() -> int:
             leader = self._nodes.view().leader(topic, partition)
             if leader not in self._nodes.running:
-                raise NotReadyError(f"node {leader}, which leads {topic}-{partition}, is not up")
+                raise NotReadyError(
+                    f"node {leader}, which leads {topic}-{partition}, is not running"
+                )
             return leader
 
         return retry(attempt)
@@ -91,7 +93,7 @@ class Inspector:
         The internal topic is created if it does not exist.
         """
         if (group is None) == (transactional_id is None):
-            raise ValueError("name either a group or a transactional_id")
+            raise ValueError("pass exactly one of group and transactional_id")
         nodes = self._nodes
         topic = TRANSACTION_STATE_TOPIC if group is None else CONSUMER_OFFSETS_TOPIC
         if topic not in nodes.view().topics:
@@ -151,10 +153,12 @@ class Inspector:
         subscribed = view.topics.keys() & (queue.topics if queue else ())
         topics = sorted(subscribed.union(each for each, _ in used)) if topic is None else [topic]
         if not topics:
-            raise NotReadyError(f"group {name} is {group.state}, without partitions or offsets")
+            raise NotReadyError(
+                f"group {name} is {group.state} and has no assigned partitions or committed offsets"
+            )
         for each in topics:
             if each not in view.topics:
-                raise NotReadyError(f"there is no topic {each}")
+                raise NotReadyError(f"topic {each} does not exist")
             for index in range(len(view.topics[each])):
                 place, leader = (each, index), view.leader(each, index)
                 next_record = partial(self._nodes.call, leader, "logs.next_record", *place)
@@ -165,7 +169,7 @@ class Inspector:
                     raise NotReadyError(
                         f"group {name} has not {'finished' if queue else 'committed'} record "
                         f"{unread} of {each}-{index}{note}; "
-                        f"it is {group.state} with {len(group.members)} members"
+                        f"the group is {group.state} with {len(group.members)} members"
                     )
 
     def require_stable(self, name: str, member_count: int) -> Group:
@@ -208,6 +212,6 @@ def _first_unfinished(
     for first, last, is_finished, delivery_count in progress.batches:
         if offset is not None and first <= offset <= last:
             if not is_finished:
-                return offset, f", which has come back from delivery {delivery_count}"
+                return offset, f", which is available again after delivery attempt {delivery_count}"
             offset = next_record(last + 1)
     return offset, ""

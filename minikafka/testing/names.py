@@ -41,4 +41,6 @@ def _member(members: type[Member], name: str | int, what: str) -> Member:
         if name == member or wanted == member.name.replace("_", ""):
             return member
     close = get_close_matches(str(name).upper(), members.__members__, 1)
-    raise ValueError(f"there is no {what} {name!r}" + (f"; {close[0]}, perhaps?" if close else ""))
+    raise ValueError(
+        f"there is no {what} {name!r}" + (f"; did you mean {close[0]}?" if close else "")
+    )

@@ -87,7 +87,7 @@ def real_files() -> Iterator[None]:
             yield
         except getattr(sys.modules.get("blockbuster"), "BlockingError", ()) as error:
             raise ClusterError(
-                "blockbuster does not let an event loop start a process: "
+                "blockbuster forbids starting a process inside an event loop; "
                 "use `async with Cluster()` or a fixture"
             ) from error
 

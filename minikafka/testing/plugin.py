@@ -29,17 +29,30 @@ _RUN: Any = object()  # A stash key. `StashKey` does not exist before pytest 7.
 # The flags start with "minikafka", because a clash with a project's own "kafka" flag would prevent
 # pytest from starting.
 _OPTIONS = {
-    "brokers": ("N", "the number of brokers"),
-    "config": ("KEY=VALUE", "a setting of all brokers"),
-    "broker_config": ("NODE:KEY=VALUE", "a setting of one broker"),
-    "features": ("NAME=LEVEL", "a finalized feature level"),
-    "api_versions": ("API=VERSION", "the highest version to advertise"),
-    "topics": ("NAME[:PARTITIONS[:REPLICAS]] [KEY=VALUE ...]", "a topic that exists at the start"),
-    "port": ("N", "the port of the first broker; the others follow"),
-    "first_node_id": ("N", "the id of the first broker; the others follow"),
-    "advertised_host": ("HOST", "the name by which clients reach 127.0.0.1"),
-    "security": ("KIND", "tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer"),
-    "env": ("NAME[=TEMPLATE]", "a variable that gets the address before conftest.py is imported"),
+    "brokers": ("N", "The number of brokers in the cluster (default: 1)."),
+    "config": ("KEY=VALUE", "Set a config on all brokers. Can be repeated."),
+    "broker_config": ("NODE:KEY=VALUE", "Set a config on one broker. Can be repeated."),
+    "features": ("NAME=LEVEL", "Set the finalized level of a feature. Can be repeated."),
+    "api_versions": ("API=VERSION", "Limit the advertised version of an API. Can be repeated."),
+    "topics": (
+        "NAME[:PARTITIONS[:REPLICAS]] [KEY=VALUE ...]",
+        "Create a topic at startup and after each reset. Can be repeated.",
+    ),
+    "port": (
+        "N",
+        "The first broker's port. Other brokers use the next ports (default: free ports).",
+    ),
+    "first_node_id": ("N", "The first broker's id. Other brokers get the next ids (default: 1)."),
+    "advertised_host": ("HOST", "The host name to advertise. It must resolve to 127.0.0.1."),
+    "security": (
+        "KIND",
+        "Secure the cluster with tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer.",
+    ),
+    "env": (
+        "NAME[=TEMPLATE]",
+        "Set an environment variable to the cluster's address before conftest.py is imported. A "
+        "template can use {bootstrap}, {host} and {port}. Can be repeated.",
+    ),
 }
 _SELECTING_OPTIONS = ("collectonly", "keyword", "markexpr", "deselect", "lf")
 _CLIENT_FIXTURES = ("kafka_producer", "kafka_consumer", "kafka_admin")
@@ -70,7 +83,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Register each option as a command-line flag and, except for `--minikafka-log`,
     as an ini key.
     """
-    group = parser.getgroup("minikafka", "the Kafka cluster of the run")
+    group = parser.getgroup("minikafka", "minikafka (the Kafka cluster for the tests)")
     # pytest 9 rejects a TOML number for a string option, and the type "int" exists only since 8.4.
     number = {"type": "int", "default": None} if _PYTEST_VERSION >= (8, 4) else {}
     for name, (form, text) in _OPTIONS.items():
@@ -80,7 +93,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
             number if form == "N" else {} if form in ("HOST", "KIND") else {"type": "linelist"}
         )
         parser.addini(f"minikafka_{name}", f"{form}: {text}", **kind)
-    waits, log = "how long the kit's waits and reads last (30s)", "the brokers' whole log as events"
+    waits = "The timeout for the test kit's waits and for consumer reads (default: 30s)."
+    log = "Record every broker log line as an event, and show all events when a test fails."
     group.addoption("--minikafka-timeout", action="append", metavar="DURATION", help=waits)
     parser.addini("minikafka_timeout", f'DURATION, such as "2m": {waits}')
     group.addoption("--minikafka-log", action="store_true", help=log)
@@ -103,7 +117,8 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the `kafka` marker, and configure the run if that has not happened yet."""
     config.addinivalue_line(
         "markers",
-        "kafka(brokers=1, config={}, topics=[], ...): this test's arguments of minikafka's Cluster",
+        "kafka(brokers=1, config={}, topics=[], ...): run this test on a minikafka Cluster with "
+        "these arguments",
     )
     _configure_run(config, config.option)  # This is needed if a conftest.py loaded the plugin.
 
@@ -370,8 +385,8 @@ def kafka_consumer(_minikafka: Cluster, kafka_topic: str) -> Iterator[BlockingCo
     """
     topic: object = kafka_topic
     if not isinstance(topic, str):
-        text = f"kafka_consumer reads kafka_topic, and your fixture of that name gives {topic!r}"
-        pytest.fail(f"{text}, not a name; open a consumer with `connect` instead", pytrace=False)
+        text = f"kafka_consumer needs a topic name, but your kafka_topic fixture returned {topic!r}"
+        pytest.fail(f"{text}; open a consumer with `connect` instead", pytrace=False)
     options = {"group": "test-group", "start": "earliest"}
     with _connect("Consumer", _minikafka, kafka_topic, **options) as consumer:
         yield consumer

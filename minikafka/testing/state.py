@@ -126,7 +126,7 @@ class StateKeeper:
             nodes.call_all("positions.rewind", self._rewinds, replaced)
             nodes.events.clear()  # Clear the log before clients can send requests again.
             if closed:
-                but = ", except where one only produces" if spare_producers else ""
+                but = " (idle producers stay connected)" if spare_producers else ""
                 nodes.events.add("state", f"the reset disconnected {', '.join(closed)}{but}")
         finally:
             nodes.call_all("network.hold_clients", False)

@@ -44,7 +44,9 @@ class TimeMachine:
         """
         nodes, silent = self._nodes, tuple(silent)
         if unknown := set(silent).difference(*nodes.call_all("agent.participants").values()):
-            raise ValueError(f"no member of a group and no transaction is named {sorted(unknown)}")
+            raise ValueError(
+                f"silent names no known group member or transactional producer: {sorted(unknown)}"
+            )
         since_ms = nodes.real_time_ms()
         for before_ms, after_ms in pairwise(_stops(by_ms)):
             step = (self.offset_ms + after_ms, after_ms - before_ms, 0 if before_ms else by_ms)
@@ -72,7 +74,7 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
     """
     real_os.utime(directory)
     if real_os.stat(directory).st_mtime_ns // 1_000_000 <= time_ms:
-        raise NotReadyError(f"the clock of the file system of {directory} is behind")
+        raise NotReadyError(f"the file timestamps in {directory} still lag behind the clock")
 
 
 def _stops(by_ms: int) -> list[int]:

@@ -115,8 +115,8 @@ def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
     try:
         return retry(attempt, limit_s)
     except NotReadyError as error:
-        hint = " (this call blocks the event loop: await its form in `.aio` instead)"
-        text = f"after {limit_s:g} s: {error}{hint if running_library() else ''}"
+        hint = " (this call blocks the event loop: await the same method of `.aio` instead)"
+        text = f"timed out after {limit_s:g} s: {error}{hint if running_library() else ''}"
         raise WaitTimeout(text) from None
 
 

@@ -42,9 +42,9 @@ async def test_versions_are_chosen_and_nothing_stays(launcher):
     ("options", "said"),
     [
         ({"brokers": 0}, "from 1 to"),
-        ({"config": {"num.partition": 2}}, "num.partitions, perhaps"),
+        ({"config": {"num.partition": 2}}, "did you mean num.partitions"),
         ({"config": {"num.partitions": "many"}}, "num.partitions"),
-        ({"config": {"log.dirs": "here"}}, "sets log.dirs itself"),
+        ({"config": {"log.dirs": "here"}}, "cannot set log.dirs"),
         ({"features": {"group.version": 9}}, "from 0 to 1"),
         ({"api_versions": {"Fetch": 1}}, "version of Fetch"),
     ],

@@ -181,7 +181,7 @@ def test_a_marker_cannot_reach_the_wider_fixtures(project):
     flag = "--minikafka-config=num.partitions=2"
     said = project.run(*project.pytest(flag, project.write("test_it.py", WIDER)), code=1)
     assert "1 failed, 4 passed, 1 error" in said, said
-    assert "service uses kafka_session, which is one for the whole run" in said
+    assert "service uses kafka_session, which is shared by the whole run" in said
     assert "the kafka marker of TestMarked" in said
     assert said.count("Two Kafka clusters") == 1
 
@@ -191,7 +191,7 @@ def test_a_project_may_have_its_own_of_our_names(project):
     project.write("conftest.py", "def pytest_addoption(parser): parser.addoption('--kafka-port')")
     said = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
     assert "3 passed, 2 errors" in said, said
-    assert "your fixture of that name gives {'name': 'orders'}, not a name" in said
+    assert "needs a topic name, but your kafka_topic fixture returned {'name': 'orders'}" in said
     assert "), not 'confg'" in said
 
 

@@ -8,6 +8,7 @@ from confluent_kafka import KafkaException, TopicPartition
 from harness.waiting import wait_until
 from testing.foreign_clients import PATIENCE_S, next_message
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.testing import connect
 from minikafka_client import Producer
 
@@ -264,16 +265,25 @@ def test_a_fenced_producer_cannot_commit(one, clients):
 @pytest.mark.parametrize(
     ("call", "said"),
     [
-        (lambda f: f.kill(0), r"no node 0; there are \[1\]"),
+        (lambda f: f.kill(0), r"no node 0; the nodes are \[1\]"),
         (lambda f: f.cut(peers="client"), "no node 'client'"),
-        (lambda f: f.cut(direction="up"), "direction is"),
+        (lambda f: f.cut(direction="up"), "direction must be"),
         (lambda f: f.slow(), "needs a latency"),
         (lambda f: f.slow(latency="soon"), "not a duration"),
-        (lambda f: f.error("Prodce", 1), "PRODUCE, perhaps"),
+        (lambda f: f.error("Prodce", ErrorCode.OFFSET_OUT_OF_RANGE), "did you mean PRODUCE"),
         (lambda f: f.error("Produce", "NOT_LEADER"), "no error code"),
-        (lambda f: f.error("Produce", 6, topics="t"), "unknown selector 'topics'"),
-        (lambda f: f.error("Produce", 6, count="1"), "must be an integer"),
-        (lambda f: f.error("Heartbeat", 27, topic="t"), "cannot be selected by topic"),
+        (
+            lambda f: f.error("Produce", ErrorCode.NOT_LEADER_OR_FOLLOWER, topics="t"),
+            "unknown selector 'topics'",
+        ),
+        (
+            lambda f: f.error("Produce", ErrorCode.NOT_LEADER_OR_FOLLOWER, count="1"),
+            "must be an integer",
+        ),
+        (
+            lambda f: f.error("Heartbeat", ErrorCode.REBALANCE_IN_PROGRESS, topic="t"),
+            "cannot be selected by topic",
+        ),
         (lambda f: f.move_leader("t"), r"in-sync replicas are \[1\]"),
         (lambda f: f.move_leader("u"), "no topic 'u'"),
         (lambda f: f.expel("g"), "no such member"),

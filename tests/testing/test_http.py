@@ -5,6 +5,7 @@ from http.client import HTTPConnection
 
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.testing import connect
 from minikafka.testing.http_api import HttpApi
 from minikafka_client import ShareConsumer
@@ -43,7 +44,10 @@ def test_faults_time_and_snapshots(one, ask, clients):
     assert ask("GET /")[1]["bootstrap"] == one.bootstrap
     assert ask("POST /create_topic", {"name": "t"}) == (200, "t")
     writer = clients.writer()
-    assert ask("POST /faults/error", {"api": "Produce", "code": 87}) == (200, {"id": 1})
+    assert ask("POST /faults/error", {"api": "Produce", "code": ErrorCode.INVALID_RECORD}) == (
+        200,
+        {"id": 1},
+    )
     assert writer.send("t") == "INVALID_RECORD"
     assert ask("GET /faults/1") == (200, {"hits": 1})
     assert ask("POST /faults/1/wait", {"hits": 2, "timeout": 0})[0] == 417

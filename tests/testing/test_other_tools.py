@@ -125,7 +125,7 @@ def test_leaves_a_producer(kafka):
     application["producer"].produce(kafka.create_topic("orders"), b"1")
     application["producer"].flush()
 
-def test_waits_in_vain(kafka, kafka_consumer):
+def test_wait_times_out(kafka, kafka_consumer):
     kafka.assert_no_records("orders")
     assert "orders" not in kafka.topics()
     next(iter(kafka_consumer))
@@ -170,12 +170,14 @@ def test_a_failing_test_tells_of_its_wait_and_of_every_cluster_that_it_used(proj
     assert "3 failed, 1 passed" in said, said
     # The summary repeats each error, in full where the variable CI is set.
     reports = said.partition("short test summary info")[0]
-    in_vain, in_a_block, never_closed = (
+    timed_out, in_a_block, never_closed = (
         part.partition("Kafka cluster events")[2] for part in reports.split("_ test_")[1:]
     )
-    assert "WaitTimeout: after 0.1 s: kafka_consumer has got no record from topic1" in said
-    assert "test_leaves_a_producer left the client 'global' open" in in_vain
-    assert " log " in in_vain
+    assert (
+        "WaitTimeout: timed out after 0.1 s: kafka_consumer received no record from topic1" in said
+    )
+    assert "test_leaves_a_producer left the client 'global' open" in timed_out
+    assert " log " in timed_out
     assert "in-a-block created" in in_a_block
     assert "never-closed created" in never_closed
     assert "topic1" not in never_closed

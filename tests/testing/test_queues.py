@@ -120,7 +120,7 @@ def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
     worker.acknowledge(message, AcknowledgeType.RELEASE)
     worker.commit_sync(PATIENCE_S)
     with pytest.raises(
-        WaitTimeout, match="record 1 of jobs-0, which has come back from delivery 1"
+        WaitTimeout, match="record 1 of jobs-0, which is available again after delivery attempt 1"
     ):
         one.wait_until_consumed("g", timeout=0)
     assert [each.delivery_count() for each in wait_until(lambda: worker.poll(0.1))] == [2]
@@ -137,7 +137,7 @@ def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
 def test_a_worker_times_out_only_when_named_and_its_group_stays(kafka, hire):
     worker = hire()
     worker.read_timeout = 0
-    with pytest.raises(WaitTimeout, match="worker has got no record from jobs in the share group"):
+    with pytest.raises(WaitTimeout, match="worker received no record from jobs in the share group"):
         take(worker)
     before = wait_until(lambda: worker.assignment and kafka.group("g"))
     kafka.advance("30d")

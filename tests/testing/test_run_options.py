@@ -63,12 +63,12 @@ def test_lines_become_arguments_and_the_later_one_wins():
     ("name", "line", "said"),
     [
         ("port", "-1", "not a number"),
-        ("config", "num.partitions", "not KEY=VALUE"),
-        ("broker_config", "broker.rack=a", "not NODE:KEY=VALUE"),
-        ("topics", "orders:many", "not NAME"),
-        ("topics", "retention.ms=1", "not NAME"),
-        ("env", "A,B", "not the name"),
-        ("env", "A={address}", "{address} is none of"),
+        ("config", "num.partitions", "form KEY=VALUE"),
+        ("broker_config", "broker.rack=a", "form NODE:KEY=VALUE"),
+        ("topics", "orders:many", "form NAME"),
+        ("topics", "retention.ms=1", "form NAME"),
+        ("env", "A,B", "not a valid name"),
+        ("env", "A={address}", "unknown placeholder {address}"),
     ],
 )
 def test_a_wrong_line_is_explained(name, line, said):
@@ -81,12 +81,12 @@ def test_a_wrong_line_is_explained(name, line, said):
     [
         ({"first_node_id": -1}, "from 0 to"),
         ({"first_node_id": 0, "config": {"node.id": 1}}, "ids 0 and 1"),
-        ({"broker_config": {2: {}}}, r"node 2; there are \[1\]"),
-        ({"broker_config": {1: {"node.id": 2}}}, "sets node.id itself"),
-        ({"advertised_host": "localhost:9092"}, "without port"),
+        ({"broker_config": {2: {}}}, r"node 2; the nodes are \[1\]"),
+        ({"broker_config": {1: {"node.id": 2}}}, "cannot set node.id"),
+        ({"advertised_host": "localhost:9092"}, "without a port"),
         ({"brokers": 2, "config": {"advertised.listeners": "PLAINTEXT://a:1"}}, "cannot share"),
         ({"config": {"advertised.listeners": "OUTSIDE://a:1"}}, "such as PLAINTEXT://"),
-        ({"topics": {"t": {"partition": 2}}}, "a dict of partitions"),
+        ({"topics": {"t": {"partition": 2}}}, "a dict with the keys partitions"),
         ({"topics": {"t": {"replication_factor": 2}}}, "[Rr]eplication factor"),
     ],
 )

@@ -184,13 +184,13 @@ def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
     ("security", "said"),
     [
         ("kerberos", "one of tls, mtls"),
-        ({"kind": "plain", "user": "a"}, "has no 'user'"),
+        ({"kind": "plain", "user": "a"}, "unknown key 'user'"),
         ({"kind": "mtls", "tls": False}, "cannot have tls=False"),
-        ({"kind": "tls", "rights": {}}, "knows nobody"),
-        ({"kind": "plain", "users": ["../a"]}, "a user's name"),
-        ({"kind": "plain", "users": ["ANONYMOUS"]}, "no user"),
-        ({"kind": "plain", "rights": {"a": ["read orders"]}}, "a right is such as"),
-        ({"kind": "plain", "rights": {"a": ["eat topic t"]}}, "'eat' in a right"),
+        ({"kind": "tls", "rights": {}}, "does not authenticate users"),
+        ({"kind": "plain", "users": ["../a"]}, "a user name must"),
+        ({"kind": "plain", "users": ["ANONYMOUS"]}, "ANONYMOUS is reserved"),
+        ({"kind": "plain", "rights": {"a": ["read orders"]}}, "a permission must look like"),
+        ({"kind": "plain", "rights": {"a": ["eat topic t"]}}, "'eat' in a permission"),
     ],
 )
 def test_wrong_options_are_explained(security, said):
@@ -201,8 +201,9 @@ def test_wrong_options_are_explained(security, said):
 def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
     project = Project(tmp_path)
     command = project.pytest("--minikafka-security=scram", project.write("test_it.py", MARKED))
-    section = (ROOT / "docs/testing.md").read_text().partition("## TLS, logins and rights")[2]
-    command.append(project.write("test_manual.py", section.split("```")[1].removeprefix("python")))
+    blocks = (ROOT / "docs/testing.md").read_text().split("```")[1::2]
+    example = next(block for block in blocks if "mark.kafka(security=" in block)
+    command.append(project.write("test_manual.py", example.removeprefix("python")))
     assert "2 passed" in project.run(*command)
 
 

@@ -50,7 +50,10 @@ def test_a_read_says_what_it_waited_for_and_the_consumer_goes_on(one, clients, r
     with connect(Consumer, one.bootstrap, "t", group="g", start="earliest") as consumer:
         assert next(iter(consumer)).value == b"first"
         consumer.read_timeout = "50ms"
-        said = r"after 0.05 s: minikafka-consumer has got no record from t in the group g; t-0 is r"
+        said = (
+            "after 0.05 s: minikafka-consumer received no record from t in the group g; t-0 has "
+            "no new records"
+        )
         with pytest.raises(WaitTimeout, match=said):
             READS[read](consumer)
         consumer.read_timeout = None
@@ -61,7 +64,7 @@ def test_a_read_says_what_it_waited_for_and_the_consumer_goes_on(one, clients, r
 async def test_an_async_read_has_the_deadline_unless_it_has_its_own(one):
     async with connect(Consumer, one.bootstrap, pattern="none.*", group="g") as consumer:
         consumer.read_timeout = 0
-        with pytest.raises(WaitTimeout, match=r"from none\.\* .* it has no partitions"):
+        with pytest.raises(WaitTimeout, match=r"from none\.\* .* it has no assigned partitions"):
             await anext(aiter(consumer))
         assert await consumer.next_batch(20) is None
         assert [record async for record in consumer.records(timeout_ms=20)] == []
@@ -107,9 +110,9 @@ def test_nothing_was_sent(one, clients):
     assert one.topics() == {}
     writer = clients.writer(linger_ms=200)
     writer.post("t", b"late")
-    with pytest.raises(AssertionError, match=r"t has \[b'late'\], expected no record"):
+    with pytest.raises(AssertionError, match=r"t should be empty, but has the values \[b'late'\]"):
         one.assert_no_records("t", during=PATIENCE_S)
-    with pytest.raises(AssertionError, match=r"t has \[b'late'\], expected \[\]"):
+    with pytest.raises(AssertionError, match=r"t has the values \[b'late'\], but expected \[\]"):
         one.assert_values("t", [])
 
 
@@ -178,7 +181,10 @@ def test_a_client_that_brings_its_topic_back_is_named(one, clients):
     wait_until(lambda: consumer.poll(0) is None and consumer.assignment())
     assert one.reset(spare_producers=True) == ["reader"]
     wait_until(lambda: "t" in one.topics())
-    said = "reader has t created by asking for it; a client of this id was left open before a reset"
+    said = (
+        "reader recreated the topic t by requesting its metadata; a client with this id was left "
+        "open before a reset"
+    )
     assert said in texts(one, "state")
 
 

@@ -139,7 +139,7 @@ class _Parser:
                 raise PatternError("invalid named capture", pattern[start:])
             else:
                 where = _PERL_OPERATOR.match(pattern, start)
-                assert where is not None, "it begins with (?"
+                assert where is not None, "the group starts with (?"
                 raise PatternError("invalid or unsupported Perl syntax", where.group())
         else:
             self._at += 1
@@ -258,7 +258,7 @@ class _Parser:
             self._at += 2
             return _CONTROL.get(letter, letter)
         where = _BAD_ESCAPE.match(pattern, start)
-        assert where is not None, "it begins with a backslash"
+        assert where is not None, "the escape starts with a backslash"
         raise PatternError("invalid escape sequence", where.group())
 
     def _bracket(self) -> CharacterSet:

@@ -158,7 +158,9 @@ def alter_broker(
             if any(f"${{{name}:" in text for name in providers):
                 # Resolving the reference would let any client read this node's files and
                 # environment.
-                raise SettingError(key, "${…}", "config providers are only read at the start")
+                raise SettingError(
+                    key, "${…}", "references to config providers are resolved only at startup"
+                )
             declared = find_setting(unprefixed(key))
             if declared is not None:
                 declared.parse(text)

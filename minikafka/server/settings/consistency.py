@@ -37,7 +37,7 @@ def _require_distinct(settings: NodeSettings) -> None:
     for sharing in by_port.values():
         families = sorted(_is_ip_v6(each.host) for each in sharing if _is_ip(each.host))
         if len(sharing) > 1 and not (len(sharing) == 2 and families == [False, True]):
-            text = "Each listener must have a different port, or one be IPv4 and the other IPv6"
+            text = "Each listener must have a different port, unless one is IPv4 and the other IPv6"
             raise SettingError("listeners", listeners_text(settings.listeners), text)
 
 
@@ -63,7 +63,7 @@ def _require_quorum(settings: NodeSettings) -> None:
         text = f"must include this controller's node.id, {settings.node_id}"
         raise SettingError("controller.quorum.voters", shown, text)
     if "controller" not in settings.process_roles and is_voter:
-        text = f"must not include the node.id of a mere broker, {settings.node_id}"
+        text = f"must not include node.id {settings.node_id}, because this node is not a controller"
         raise SettingError("controller.quorum.voters", shown, text)
 
 
@@ -78,7 +78,9 @@ def _require_controller_listeners(settings: NodeSettings) -> None:
             if name not in security_protocols(settings):
                 raise SettingError(key, name, "is not found in listener.security.protocol.map")
     elif not set(names) <= own:
-        raise SettingError(key, ",".join(names), "must only name listeners that 'listeners' has")
+        raise SettingError(
+            key, ",".join(names), "must only name listeners that are defined in 'listeners'"
+        )
     elif "broker" not in settings.process_roles and not own <= set(names):
         text = "must only contain controller listeners when process.roles=controller"
         raise SettingError("listeners", listeners_text(settings.listeners), text)
@@ -102,23 +104,25 @@ def _require_broker_listeners(settings: NodeSettings) -> None:
             "advertised.listeners", shown, f"must be among listeners: {', '.join(own)}"
         )
     if any(listener.host == "0.0.0.0" for listener in settings.advertised_listeners):
-        raise SettingError("advertised.listeners", shown, "0.0.0.0 is not an address to connect to")
+        raise SettingError(
+            "advertised.listeners", shown, "clients cannot connect to the address 0.0.0.0"
+        )
 
 
 def _require_early_start_listeners(settings: NodeSettings) -> None:
     own = {listener.name for listener in settings.listeners}
     for name in settings.early_start_listeners or ():
         if name not in own:
-            text = "must only name listeners that 'listeners' has"
+            text = "must only name listeners that are defined in 'listeners'"
             raise SettingError("early.start.listeners", name, text)
 
 
 def _require_own_directories(settings: NodeSettings) -> None:
     for path in settings.log_dirs:
         if path[:1] in ('"', "'"):
-            raise SettingError("log.dirs", path, "a path stands here without quotation marks")
+            raise SettingError("log.dirs", path, "write the path without quotation marks")
     if "*" in settings.cordoned_log_dirs and len(settings.cordoned_log_dirs) > 1:
-        text = "* is all directories: no other may stand beside it"
+        text = "* means all directories and cannot be combined with other entries"
         raise SettingError("cordoned.log.dirs", ",".join(settings.cordoned_log_dirs), text)
     strange = set(settings.cordoned_log_dirs) - {"*", *settings.log_dirs}
     if strange:
@@ -133,10 +137,14 @@ def _require_amounts(settings: NodeSettings) -> None:
     if s.log_roll_jitter_ms < 0:
         raise SettingError("log.roll.jitter.ms", str(s.log_roll_jitter_ms), "must be at least 0")
     if s.log_retention_ms == 0:
-        raise SettingError("log.retention.ms", "0", "must be -1, which is for ever, or at least 1")
+        raise SettingError(
+            "log.retention.ms", "0", "must be at least 1, or -1 for unlimited retention"
+        )
     buffer_bytes = s.log_cleaner_dedupe_buffer_size
     if s.log_cleaner_threads == 0 or buffer_bytes // s.log_cleaner_threads <= _MEBIBYTE:
-        text = "must be more than 1 MiB for each of log.cleaner.threads, of which there is one"
+        text = (
+            "must be more than 1 MiB per cleaner thread, and log.cleaner.threads must be at least 1"
+        )
         raise SettingError("log.cleaner.dedupe.buffer.size", str(buffer_bytes), text)
     delay_ms, idle_ms = s.connection_failed_authentication_delay_ms, s.connections_max_idle_ms
     if 0 <= idle_ms <= delay_ms:
@@ -163,4 +171,4 @@ def _require_connections(settings: NodeSettings) -> None:
     prefixes = [f"listener.name.{listener.name.lower()}." for listener in settings.listeners]
     for key in ("max.connections", *(f"{prefix}max.connections" for prefix in prefixes)):
         if int(settings.originals.get(key, 1)) == 0:
-            raise SettingError(key, "0", "must be at least 1, or nobody could connect")
+            raise SettingError(key, "0", "must be at least 1, or no client could connect")

@@ -134,7 +134,7 @@ def parse_class(text: str) -> str:
     """
     name = text.strip()
     if not name.startswith("org.apache.kafka.common.security."):
-        raise ValueError(f"Class {name} could not be found. Java classes cannot be loaded here")
+        raise ValueError(f"Class {name} could not be found. minikafka cannot load Java classes")
     return name
 
 

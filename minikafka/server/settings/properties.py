@@ -36,7 +36,8 @@ def parse_properties(text: str) -> dict[str, str]:
         if strange:
             shown = "".join(letter for letter in line if letter not in strange)
             raise PropertiesError(
-                f"{shown!r} holds the control character U+{ord(min(strange)):04X}: save the file "
+                f"{shown!r} contains the control character U+{ord(min(strange)):04X}: save the "
+                "file "
                 "as UTF-8"
             )
         key, value = _split(line)
@@ -50,7 +51,9 @@ def _require_bare(key: str) -> None:
         return
     bare = "".join(c for c in key if c.isascii() and (c.isalnum() or c in "._-"))
     if bare != key and find_setting(bare) is not None:
-        raise PropertiesError(f"{key!r} is no key: write {bare}, without anything around it")
+        raise PropertiesError(
+            f"{key!r} is not a valid key: write {bare} without any other characters"
+        )
 
 
 def _logical_lines(text: str) -> Iterator[str]:
@@ -118,5 +121,7 @@ def _unescape(text: str) -> str:
 def _unicode_escape(text: str, position: int) -> str:
     digits = text[position : position + 4]
     if len(digits) < 4 or not set(digits) <= set("0123456789abcdefABCDEF"):
-        raise PropertiesError(f"\\u{digits} is no character: \\u wants four hexadecimal digits")
+        raise PropertiesError(
+            f"\\u{digits} is not a valid escape: \\u must be followed by four hexadecimal digits"
+        )
     return chr(int(digits, 16))

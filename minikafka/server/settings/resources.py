@@ -97,7 +97,7 @@ def offset_reset_reason(word: str) -> str | None:
 def offset_reset_duration_ms(word: str) -> int:
     """Return the duration of a valid `by_duration:…` value in milliseconds."""
     match = _DURATION.fullmatch(word)
-    assert match is not None, "it was checked when it was set"
+    assert match is not None, "the value was validated when it was set"
     units_ms = {1: 86_400_000, 3: 3_600_000, 4: 60_000, 5: 1000}
     total_ms = sum(float(match[n][:-1]) * unit_ms for n, unit_ms in units_ms.items() if match[n])
     return int(min(total_ms, 2**63))

@@ -32,9 +32,9 @@ def require_steps(before: "BrokerSettings", after: "BrokerSettings") -> None:
     for key in _COUNTS:
         old, new = before.value(key), after.value(key)
         if new < old // 2:
-            allowed = f"must be at least half of the present value, which is {old}"
+            allowed = f"must be at least half of the current value, which is {old}"
         elif new > 2 * old:
-            allowed = f"must be at most double the present value, which is {old}"
+            allowed = f"must be at most double the current value, which is {old}"
         else:
             continue
         raise SettingRequestError(key, str(new), allowed)

@@ -79,7 +79,9 @@ class ControlChannel:
             self._wait_for(select.POLLIN)
             data = self._socket.recv(READ_BYTES)
             if not data:
-                raise ConnectionResetError("the process has ended")
+                raise ConnectionResetError(
+                    "the process at the other end of the control channel has exited"
+                )
             self._unpacker.feed(data)
 
     def close(self) -> None:
@@ -88,8 +90,8 @@ class ControlChannel:
 
     def _wait_for(self, event: int) -> None:
         if self._socket.fileno() < 0:
-            raise ConnectionResetError("the channel is closed")
+            raise ConnectionResetError("the control channel is closed")
         poll = without_gevent("select", "poll")()
         poll.register(self._socket.fileno(), event)
         if not poll.poll(REPLY_TIMEOUT_S * 1000):
-            raise TimeoutError(f"no answer in {REPLY_TIMEOUT_S:g} s")
+            raise TimeoutError(f"no reply on the control channel within {REPLY_TIMEOUT_S:g} s")

@@ -63,7 +63,9 @@ class EventLog:
         if self._node is None or not self._is_full:
             self._append(kind, text)
         elif not was_full:
-            self._append("log", "there are too many events: no more until a reset")
+            self._append(
+                "log", "the event log is full; events of the nodes are dropped until the next reset"
+            )
 
     def read(self, since_s: float = 0.0) -> list[Event]:
         """Return the events since the last `clear`, oldest first.
@@ -115,7 +117,9 @@ def format_events(events: Sequence[Event], *, whole: bool = False) -> str:
         lines.append(f"{first} ({len(others) + 1} times)" if others else str(first))
     if len(lines) > _SHOWN_MAX and not whole:
         half = _SHOWN_MAX // 2
-        lines[half:-half] = [f"... {len(lines) - _SHOWN_MAX} more: see --minikafka-log ..."]
+        lines[half:-half] = [
+            f"... {len(lines) - _SHOWN_MAX} more events; use --minikafka-log to see all ..."
+        ]
     return "\n".join(lines)
 
 

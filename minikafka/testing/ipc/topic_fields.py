@@ -49,4 +49,7 @@ def require_selectable(key: ApiKey, topic: str | None, partition: int | None) ->
             "topic" if partition is None else "partition",
             ", ".join(map(api_title, able)),
         )
-        raise ValueError(f"{api_title(key)} cannot be selected by {what}; these can: {others}")
+        raise ValueError(
+            f"{api_title(key)} requests cannot be selected by {what}; the APIs that support it "
+            f"are {others}"
+        )

@@ -212,7 +212,7 @@ class Agent:
     def forget_quota_usage(self) -> None:
         """Reset the recorded quota usage of all clients and IP addresses."""
         if self._is_serving:
-            assert self._throttler is not None, "a broker has one"
+            assert self._throttler is not None, "a serving broker always has a throttler"
             self._throttler.forget_usage()
             self._broker.forget_quota_usage()
 

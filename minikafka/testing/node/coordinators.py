@@ -259,7 +259,7 @@ class Transactions:
         if names := [name for shard in self._shards() for name in shard.open_ids()]:
             raise ClusterError(f"transactions are still open: {', '.join(names)}")
         if not await self.markers_written():
-            raise NotReadyError("the markers of a transaction are not written yet")
+            raise NotReadyError("the markers of a transaction have not been written yet")
 
     async def abort_all(self, forget: bool) -> None:
         """Abort all open transactions. If `forget` is true, also remove all transactional ids."""
@@ -302,5 +302,5 @@ def active_contexts(
         if not found:
             raise NotReadyError(f"the coordinator of {key} is moving")
     if not all(context.is_active for context in found):
-        raise NotReadyError(f"{runtime.topic} is loading")
+        raise NotReadyError(f"the coordinator is still loading {runtime.topic}")
     return found

@@ -77,8 +77,8 @@ class LeftOverClients:
             for topic in _creatable((topic for (topic, _), _ in call.places()), context):
                 self._events.add(
                     "state",
-                    f"{call.client_id} has {topic} created by asking for it; "
-                    "a client of this id was left open before a reset",
+                    f"{call.client_id} recreated the topic {topic} by requesting its metadata; "
+                    "a client with this id was left open before a reset",
                 )
         return []
 

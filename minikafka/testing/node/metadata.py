@@ -170,7 +170,7 @@ class Metadata:
         if not able:
             raise ValueError(
                 f"cannot move the leader of {topic}-{index} from node {partition.leader} to "
-                f"{'another' if leader is None else leader}: "
+                f"{'another node' if leader is None else leader}: "
                 f"its in-sync replicas are {partition.isr}"
             )
         change = PartitionChangeRecord(topic_id=found.topic_id, partition_id=index, leader=able[0])

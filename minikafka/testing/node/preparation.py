@@ -25,12 +25,12 @@ def check_spec(spec: NodeSpec) -> BrokerSettings:
     warns about it.
     """
     for key, meant in unknown_keys(spec.config):
-        hint = f"; {meant}, perhaps?" if meant else ""
+        hint = f"; did you mean {meant}?" if meant else ""
         raise ValueError(f"there is no broker setting {key}{hint}")
     known = dict(BOOTSTRAP_LEVELS)
     for name, level in spec.features.items():
         if name not in known:
-            raise ValueError(f"there is no feature {name}; there are {', '.join(known)}")
+            raise ValueError(f"there is no feature {name}; the features are {', '.join(known)}")
         _require_between(name, level, *SUPPORTED[name])
     for api, version in spec.api_versions.items():
         if version is not None:

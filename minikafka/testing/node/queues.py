@@ -53,7 +53,9 @@ class Queues:
         """
         states = vars(self._services).get("share_group_states")
         if (states is not None and states.is_busy) or any(led.is_busy for led in self._led()):
-            raise NotReadyError("a share group waits for its share coordinator")
+            raise NotReadyError(
+                "the share coordinator has not yet stored a change of a share group"
+            )
 
     def unload(self) -> None:
         """Drop all record locks, as a leader change does.

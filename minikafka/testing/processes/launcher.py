@@ -82,7 +82,9 @@ class Launcher:
                 self._channel.send(command, *arguments, descriptors=descriptors)
                 return self._channel.receive()
             except OSError as error:
-                raise ClusterError(f"cannot reach the fork server, see stderr: {error}") from error
+                raise ClusterError(
+                    f"cannot reach the fork server (see stderr for details): {error}"
+                ) from error
 
     def close(self) -> None:
         """Stop the helper process, and wait until it has killed its nodes and removed

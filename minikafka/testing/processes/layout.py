@@ -101,7 +101,9 @@ def node_config(
     usual = f"{listener}://{options.advertised_host}:{own.client}"
     advertised = given.pop("advertised.listeners", usual)
     if "," in advertised or not advertised.upper().startswith(f"{listener}://"):
-        raise ValueError(f"advertised.listeners must be one such as {usual}, not {advertised}")
+        raise ValueError(
+            f"advertised.listeners must be a single listener such as {usual}, not {advertised}"
+        )
     internal = f",INTERNAL://{HOST}:{own.internal}"
     controller = f",CONTROLLER://{HOST}:{own.controller}" if node in voters else ""
     fixed = {
@@ -119,5 +121,5 @@ def node_config(
         "metadata.log.dir": f"{directory}/node-{node}/metadata",
     }
     if taken := sorted(given.keys() & {*fixed, "log.dir", "broker.id"}):
-        raise ValueError(f"a test cluster sets {', '.join(taken)} itself")
+        raise ValueError(f"cannot set {', '.join(taken)}: the test kit chooses the value")
     return {**DEV, **replicated(len(ports)), **_DEFAULTS, **given, **fixed}

@@ -27,7 +27,7 @@ class ClusterView(NamedTuple):
     def partitions(self, topic: str) -> list[PartitionInfo]:
         """Return the partitions of a topic. Raises ValueError if the topic does not exist."""
         if topic not in self.topics:
-            raise ValueError(f"there is no topic {topic!r}; there are {sorted(self.topics)}")
+            raise ValueError(f"there is no topic {topic!r}; the topics are {sorted(self.topics)}")
         return self.topics[topic]
 
     def out_of_sync(self) -> list[str]:
@@ -78,7 +78,7 @@ class Nodes:
     def require(self, node: object) -> int:
         """Return `node` if it is the id of a node in this cluster, or else raise ValueError."""
         if not isinstance(node, int) or node not in self.ids:
-            raise ValueError(f"there is no node {node!r}; there are {list(self.ids)}")
+            raise ValueError(f"there is no node {node!r}; the nodes are {list(self.ids)}")
         return node
 
     # -- processes --------------------------------------------------------------------------------
@@ -180,7 +180,9 @@ class Nodes:
                 except ConnectionError:
                     self.kill(node)
                 except TimeoutError:
-                    raise ClusterError(f"node {node} does not answer {command}") from None
+                    raise ClusterError(
+                        f"node {node} did not reply to the command {command}"
+                    ) from None
             return results
 
     # -- the cluster as a whole -------------------------------------------------------------------
@@ -216,7 +218,7 @@ class Nodes:
         def attempt() -> None:
             behind = [n for n, done in self.call_all("agent.apply", offset).items() if not done]
             if behind and set(behind) & set(self.view().brokers):
-                raise NotReadyError(f"nodes {behind} are behind with the metadata")
+                raise NotReadyError(f"nodes {behind} have not applied the latest metadata yet")
 
         retry(attempt)
 
@@ -227,7 +229,7 @@ class Nodes:
         """
         if not retry(lambda: self._call_each([node], "agent.wait_until_serving", ())):
             said = [each.text for each in self.events.read() if each.node == node]
-            raise ClusterError(f"node {node} has ended: {said[-1] if said else 'see stderr'}")
+            raise ClusterError(f"node {node} has exited: {said[-1] if said else 'see stderr'}")
 
     def settle(self, topics: Collection[str] | None = None) -> ClusterView:
         """Wait until all nodes serve requests and `topics` (by default all topics) are in sync.
@@ -241,7 +243,7 @@ class Nodes:
                 raise NotReadyError(f"nodes {sorted(fenced)} are still fenced")
             for topic in view.out_of_sync():
                 if topics is None or topic in topics:
-                    raise NotReadyError(f"{topic} is not in sync: {view.topics[topic]}")
+                    raise NotReadyError(f"topic {topic} is not in sync: {view.topics[topic]}")
             return view
 
         for node in self.ids:

@@ -53,9 +53,9 @@ def node_configs(
     nodes = list(range(first, first + brokers))
     for node, settings in own.items():
         if node not in nodes:
-            raise ValueError(f"broker_config has settings for node {node!r}; there are {nodes}")
+            raise ValueError(f"broker_config has settings for node {node!r}; the nodes are {nodes}")
         if not isinstance(settings, Mapping):
-            raise ValueError(f"broker_config wants a dict for each node, not {settings!r}")
+            raise ValueError(f"broker_config must have a dict for each node, not {settings!r}")
     if brokers > 1 and "advertised.listeners" in shared:
         raise ValueError(
             "brokers cannot share advertised.listeners: use advertised_host or broker_config"
@@ -66,7 +66,7 @@ def node_configs(
 def _first_id(argument: int | None, settings: list[str]) -> int:
     named = set(settings) if argument is None else {str(argument), *settings}
     if len(named) > 1:
-        raise ValueError(f"the first node cannot have the ids {' and '.join(sorted(named))}")
+        raise ValueError(f"the first node has the conflicting ids {' and '.join(sorted(named))}")
     text, highest = next(iter(named), "1"), _NODE_ID_MAX - _BROKERS_MAX
     if not text.isdecimal() or int(text) > highest:
         raise ValueError(f"the first node id must be from 0 to {highest}, not {text}")
@@ -86,7 +86,7 @@ def topic_arguments(topics: Topics | None) -> dict[str, dict[str, Any]]:
         keywords: Any = {"partitions": given} if isinstance(given, int) else given
         if not isinstance(keywords, Mapping) or keywords.keys() - _TOPIC_KEYWORDS:
             raise ValueError(
-                f"topic {name} wants a number of partitions or a dict of "
+                f"topic {name} needs a number of partitions or a dict with the keys "
                 f"{', '.join(_TOPIC_KEYWORDS)}, not {given!r}"
             )
         found[name] = {k: as_properties(v) if k == "config" else v for k, v in keywords.items()}
@@ -103,7 +103,7 @@ def versions_by_key(api_versions: Mapping[str, int | None] | None) -> dict[int, 
 def require_host(host: str) -> str:
     """Return `host` if it is a host name or an IPv4 address, or else raise ValueError."""
     if not host or ":" in host or parse_host_and_port(f"{host}:0") is None:
-        raise ValueError(f"advertised_host wants a host without port or scheme, not {host!r}")
+        raise ValueError(f"advertised_host must be a host without a port or scheme, not {host!r}")
     return host
 
 

@@ -20,7 +20,7 @@ Arguments = Mapping[str, Any]
 _KEYWORDS: Final = tuple(key for key in inspect.signature(Cluster).parameters if key != "launcher")
 _ADVICE: Final = (
     "To give all fixtures one cluster, configure the run instead, with minikafka_config, "
-    "minikafka_brokers and the like in pytest's ini file."
+    "minikafka_brokers and related options in pytest's ini file."
 )
 
 
@@ -58,8 +58,9 @@ def _markers(node: Any) -> Iterator[Arguments]:
             continue
         if marker.args or unknown:
             raise ValueError(
-                f"the kafka marker takes keywords only ({', '.join(_KEYWORDS)}), not "
-                f"{[*marker.args, *unknown][0]!r}; if it is your own, declare it under `markers`"
+                f"the kafka marker accepts only these keywords ({', '.join(_KEYWORDS)}), not "
+                f"{[*marker.args, *unknown][0]!r}; if the marker is your project's own, declare "
+                "it in pytest's `markers` option"
             )
         yield {name: value for name, value in marker.kwargs.items() if value is not None}
 
@@ -125,8 +126,9 @@ class SessionCheck:
             names = self._users.get(node, set()).intersection(getattr(item, "fixturenames", ()))
             if names and chosen_arguments(run, node) is not run:
                 pytest.fail(
-                    f"the fixture {min(names)} uses kafka_session, which is one for the whole run "
-                    f"and cannot follow the kafka marker of {node.name}. {_ADVICE}",
+                    f"the fixture {min(names)} uses kafka_session, which is shared by the whole "
+                    "run "
+                    f"and is not affected by the kafka marker of {node.name}. {_ADVICE}",
                     pytrace=False,
                 )
 
@@ -140,5 +142,8 @@ class SessionCheck:
         is_apart = self._pool.leased not in (None, self._pool.shared)
         has_failed = report.failed and report.when == "call"
         if has_failed and is_apart and "kafka_session" in getattr(item, "fixturenames", ()):
-            text = "kafka_session is not the cluster that a kafka marker or kafka_cluster gave it"
+            text = (
+                "kafka_session is a different cluster from the one that its kafka marker or "
+                "kafka_cluster selected"
+            )
             report.sections.append(("Two Kafka clusters", f"This test's {text}. {_ADVICE}"))

@@ -41,7 +41,7 @@ class ConfiguredRun:
         fixture.
         """
         if self._pool.shared is not self._cluster:
-            pytest.exit("minikafka: the run's cluster is lost, since its reset has failed", 1)
+            pytest.exit("minikafka: cannot continue because resetting the run's cluster failed", 1)
         self._cluster.event_log.clear()
 
     @pytest.hookimpl(tryfirst=True)
@@ -57,7 +57,7 @@ class ConfiguredRun:
         if self._port and config.pluginmanager.has_plugin("dsession"):
             terminalreporter.line(
                 f"minikafka: the workers shared the cluster on port {self._port}; "
-                "fixtures and minikafka_env led each to one of its own"
+                "fixtures and minikafka_env used a separate cluster in each worker"
             )
 
 

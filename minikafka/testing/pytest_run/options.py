@@ -63,7 +63,7 @@ def _pairs(lines: Iterable[str]) -> dict[str, str]:
     for line in lines:
         key, equals, value = map(str.strip, line.partition("="))
         if not (key and equals):
-            raise ValueError(f"{line!r} is not KEY=VALUE")
+            raise ValueError(f"{line!r} does not have the form KEY=VALUE")
         pairs[key] = value
     return pairs
 
@@ -77,7 +77,7 @@ def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
     for line in lines:
         found = re.fullmatch(r"(\d+)\s*:(.+)", line)
         if found is None:
-            raise ValueError(f"{line!r} is not NODE:KEY=VALUE")
+            raise ValueError(f"{line!r} does not have the form NODE:KEY=VALUE")
         nodes.setdefault(int(found[1]), {}).update(_pairs([found[2]]))
     return nodes
 
@@ -94,7 +94,7 @@ def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
                 keywords = zip(("partitions", "replication_factor"), map(int, counts), strict=False)
                 topics[name] = dict(keywords)
             else:
-                raise ValueError(f"{word!r} is not NAME[:PARTITIONS[:REPLICAS]]")
+                raise ValueError(f"{word!r} does not have the form NAME[:PARTITIONS[:REPLICAS]]")
     return topics
 
 
@@ -104,9 +104,11 @@ def _templates(lines: Iterable[str]) -> dict[str, str]:
         templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), "{bootstrap}")
     for name, template in templates.items():
         if not re.fullmatch(r"[\w.-]+", name):
-            raise ValueError(f"{name!r} is not the name of a variable")
+            raise ValueError(f"{name!r} is not a valid name for an environment variable")
         if unknown := set(_PLACEHOLDER.findall(template)).difference(_ADDRESS_PARTS):
-            raise ValueError(f"{{{min(unknown)}}} is none of {{bootstrap}}, {{host}}, {{port}}")
+            raise ValueError(
+                f"unknown placeholder {{{min(unknown)}}}; use {{bootstrap}}, {{host}} or {{port}}"
+            )
     return templates
 
 

@@ -50,7 +50,7 @@ class Access:
         def apply() -> None:
             passwords = {**options.passwords, **dict(self._passwords)}
             if options.kind == "plain":
-                assert self._keys is not None, "it has passwords"
+                assert self._keys is not None, "a cluster with passwords has keys"
                 self._commit("security.set_config", *self._keys.listener_jaas(passwords))
             else:
                 self._commit("security.set_scram", options.mechanism, {user: passwords[user]})
@@ -64,11 +64,11 @@ class Access:
         """
         options = self._keys and self._keys.options
         if not options or options.acls is None:
-            raise ValueError("this cluster has no rights: see the argument `security`")
+            raise ValueError("this cluster has no ACLs; add 'rights' to its `security` argument")
         own = {acl for acl in options.acls if acl.user == options.require_user(user)}
         acls = tuple(parse_rights(user, rights) or own)
         if not acls or not own.issuperset(acls):
-            raise ValueError(f"{user} was not given {', '.join(rights) or 'any right'}")
+            raise ValueError(f"{user} was not granted {', '.join(rights) or 'any permission'}")
 
         def apply() -> None:
             gone = {acl for each in self._revoked for acl in each}
@@ -82,7 +82,9 @@ class Access:
         """
         keys = self._keys
         if keys is None or not keys.options.has_tls:
-            raise ValueError("this cluster has no certificates: see the argument `security`")
+            raise ValueError(
+                "this cluster has no certificates; enable TLS with its `security` argument"
+            )
         if user is not None:
             self._options("certificates of users", "mtls").require_user(user)
 

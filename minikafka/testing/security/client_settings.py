@@ -47,7 +47,7 @@ def client_settings(
     user.
     """
     if client not in _CLIENTS:
-        raise ValueError(f"there are settings for {', '.join(_CLIENTS)}, not for {client!r}")
+        raise ValueError(f"unknown client library {client!r}; use one of {', '.join(_CLIENTS)}")
     login = _Login() if keys is None else _login(keys, user, password)
     settings = _CLIENTS[client](bootstrap, login)
     return {key: value for key, value in settings.items() if value is not None}

@@ -98,7 +98,7 @@ class Keys:
         passwords.
         """
         options = self.options
-        assert options.mechanism is not None, "the listener has logins"
+        assert options.mechanism is not None, "the listener must use SASL"
         users = {f"user_{user}": password for user, password in passwords.items()}
         key = f"listener.name.{options.protocol}.{options.mechanism}.sasl.jaas.config".lower()
         return key, jaas_entry(options.mechanism, users if options.mechanism == "PLAIN" else {})

@@ -56,7 +56,7 @@ class SecurityOptions(NamedTuple):
     def require_user(self, user: str) -> str:
         """Return `user` if the cluster has that user, or else raise ValueError."""
         if user not in self.passwords:
-            raise ValueError(f"there is no user {user!r}; there are {list(self.passwords)}")
+            raise ValueError(f"there is no user {user!r}; the users are {list(self.passwords)}")
         return user
 
 
@@ -66,18 +66,22 @@ def security_options(given: Security | None) -> SecurityOptions | None:
         return None
     fields: Mapping[str, Any] = given if isinstance(given, Mapping) else {"kind": given}
     if unknown := sorted(fields.keys() - _KEYS):
-        raise ValueError(f"security has no {unknown[0]!r}; it has {', '.join(_KEYS)}")
+        raise ValueError(
+            f"security has the unknown key {unknown[0]!r}; the valid keys are {', '.join(_KEYS)}"
+        )
     kind = str(fields.get("kind")).lower()
     kind = "scram-sha-512" if kind == "scram" else kind
     if kind not in KINDS:
-        raise ValueError(f"security is one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
+        raise ValueError(f"security must be one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
     has_tls, rights = fields.get("tls", True), fields.get("rights")
     if not isinstance(has_tls, bool) or (kind in ("tls", "mtls") and not has_tls):
         raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
     if kind == "tls" and (fields.get("users") or rights is not None):
-        raise ValueError("security tls knows nobody by name: users and rights need mtls or a login")
+        raise ValueError(
+            "security tls does not authenticate users; 'users' and 'rights' need mtls or SASL"
+        )
     if not isinstance(rights, Mapping | None):
-        raise ValueError(f"rights wants a dict of lists by user, not {rights!r}")
+        raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")
     acls = [acl for user, own in (rights or {}).items() for acl in parse_rights(user, own)]
     passwords = _passwords(fields.get("users") or (), rights or ())
     return SecurityOptions(kind, has_tls, passwords, None if rights is None else frozenset(acls))
@@ -87,9 +91,11 @@ def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
     names = [ADMIN, *_as_list(users), *others]
     for name in names:
         if not (isinstance(name, str) and re.fullmatch(r"\w[\w.-]{0,63}", name, re.ASCII)):
-            raise ValueError(f"a user's name has letters, digits, _, . and -, not {name!r}")
+            raise ValueError(
+                f"a user name must have 1 to 64 letters, digits, '_', '.' or '-', not {name!r}"
+            )
         if name == "ANONYMOUS":
-            raise ValueError("ANONYMOUS is what the nodes are to each other, and no user")
+            raise ValueError("the user name ANONYMOUS is reserved for connections between nodes")
     given = users if isinstance(users, Mapping) else {}
     return {name: require_password(given.get(name, f"{name}-secret")) for name in names}
 
@@ -97,7 +103,7 @@ def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
 def require_password(password: object) -> str:
     """Return `password` if it is a non-empty printable string, or else raise ValueError."""
     if not (isinstance(password, str) and password and password.isprintable()):
-        raise ValueError("a password is a text of printable characters")
+        raise ValueError("a password must be a non-empty string of printable characters")
     return password
 
 
@@ -107,7 +113,7 @@ def parse_rights(user: str, rights: Iterable[str]) -> list[Acl]:
     Examples are "read,write topic orders", "read group billing-*" and "describe cluster".
     """
     if user == ADMIN:
-        raise ValueError(f"{ADMIN} is a super user, whose rights cannot be chosen")
+        raise ValueError(f"{ADMIN} is a super user, so its permissions cannot be set")
     return [acl for right in _as_list(rights) for acl in _parse_right(user, right)]
 
 
@@ -116,7 +122,7 @@ def _parse_right(user: str, right: str) -> list[Acl]:
     if [word.lower() for word in words[1:]] == ["cluster"]:
         words.append(CLUSTER_NAME)
     if len(words) != 3:
-        raise ValueError(f'a right is such as "read,write topic orders", not {right!r}')
+        raise ValueError(f'a permission must look like "read,write topic orders", not {right!r}')
     resource, name = _code(ResourceType, words[1]), words[2]
     is_prefix = name.endswith("*") and name != "*"
     pattern = PatternType.PREFIXED if is_prefix else PatternType.LITERAL
@@ -130,7 +136,7 @@ def _code(kind: type[AclOperation] | type[ResourceType], word: str) -> int:
     wanted = re.sub("[-_]", "", word.lower())
     found = next((codes[name] for name in codes if name.replace("_", "") == wanted), None)
     if found is None:
-        raise ValueError(f"{word!r} in a right is none of {', '.join(codes)}")
+        raise ValueError(f"unknown word {word!r} in a permission; use one of {', '.join(codes)}")
     return found
 
 

@@ -112,15 +112,15 @@ def test_broker_keys_that_change_while_running(cluster_wide: bool) -> None:
         ("log.retention.minutes", "5", True, "dynamically: [log.retention.minutes]"),
         ("advertised.listeners", "PLAINTEXT://a:1", False, "dynamically: [advertised.listeners]"),
         ("log.retention.ms", "x", False, "Not a number of type LONG"),
-        ("log.retention.ms", "0", False, "-1, which is for ever"),
+        ("log.retention.ms", "0", False, "-1 for unlimited retention"),
         ("log.segment.bytes", "3", True, "at least 1048576"),
         ("ssl.keystore.location", "/x", False, "one listener only"),
         ("listener.name.a.ssl.keystore.location", "/x", True, "a broker id is needed"),
         ("sasl.jaas.config", "x", True, "a broker id is needed"),
         ("num.io.threads", "0", False, "at least 1"),
-        ("max.connections", "0", False, "nobody could connect"),
+        ("max.connections", "0", False, "no client could connect"),
         ("max.connection.creation.rate", "0", True, "Invalid max.connection.creation.rate 0"),
-        ("listener.name.plaintext.max.connections", "0", False, "nobody could connect"),
+        ("listener.name.plaintext.max.connections", "0", False, "no client could connect"),
         ("listener.name.plaintext.max.connection.creation.rate", "0", False, "rate 0"),
         ("listener.name.plaintext.max.connections", "x", False, "Not a number of type INT"),
     ],
@@ -217,5 +217,5 @@ def test_client_metrics() -> None:
 def test_a_reference_to_a_provider_is_refused_rather_than_taken_literally() -> None:
     change = [("plugin.secret", SET, "${env:SECRET}")]
     assert alter_broker({}, change, BROKER, cluster_wide=False)
-    with pytest.raises(SettingError, match="only read at the start"):
+    with pytest.raises(SettingError, match="resolved only at startup"):
         alter_broker({"config.providers": "env"}, change, BROKER, cluster_wide=False)

@@ -220,7 +220,7 @@ def test_advertised_addresses() -> None:
         (
             {**COMBINED, "listeners": "PLAINTEXT://:9092"},
             "controller.listener.names",
-            "listeners that 'listeners' has",
+            "listeners that are defined in 'listeners'",
         ),
         (
             {**BROKER, "listeners": "PLAINTEXT://:9092,CONTROLLER://:9093"},
@@ -284,7 +284,7 @@ def test_advertised_addresses() -> None:
         ({**COMBINED, "replica.lag.time.max.ms": "9"}, "replica.lag.time.max.ms", "wait.max.ms"),
         ({**COMBINED, "queued.max.request.bytes": "5"}, "queued.max.request.bytes", "socket"),
         ({**COMBINED, "max.connections.per.ip": "0"}, "max.connections.per.ip", "overrides"),
-        ({**COMBINED, "max.connections": "0"}, "max.connections", "nobody could connect"),
+        ({**COMBINED, "max.connections": "0"}, "max.connections", "no client could connect"),
         ({**COMBINED, "log.dirs": "/a,,/b"}, "log.dirs", "must not be empty"),
         ({**COMBINED, "compression.gzip.level": "0"}, "compression.gzip.level", "1 and 9"),
         ({**COMBINED, "num.io.threads": "0"}, "num.io.threads", "at least 1"),

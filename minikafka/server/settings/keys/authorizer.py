@@ -53,8 +53,13 @@ def require_known_authorizer(settings: AuthorizerSettings) -> None:
     if not name:
         return
     if name != STANDARD_AUTHORIZER:
-        reason = f"Java classes cannot be loaded here; the one authorizer is {STANDARD_AUTHORIZER}"
+        reason = (
+            "minikafka cannot load Java classes; the only supported authorizer is "
+            f"{STANDARD_AUTHORIZER}"
+        )
         raise SettingError("authorizer.class.name", name, reason)
     for user in sorted(super_users(settings)):
         if ":" not in user:
-            raise SettingError("super.users", user, f"a principal has a type, as in User:{user}")
+            raise SettingError(
+                "super.users", user, f"a principal must start with its type, as in User:{user}"
+            )

@@ -97,7 +97,8 @@ def parse_protocol_map(text: str) -> dict[str, str]:
             raise SettingError(
                 "listener.security.protocol.map",
                 text,
-                f"NAME:PROTOCOL pairs, PROTOCOL one of {', '.join(SECURITY_PROTOCOLS)}",
+                "must be NAME:PROTOCOL pairs, where PROTOCOL is one of "
+                f"{', '.join(SECURITY_PROTOCOLS)}",
             )
         protocols[name.strip().upper()] = protocol.strip().upper()
     return protocols

@@ -55,7 +55,7 @@ def require_known_class(key: str, unprefixed_key: str, name: object) -> None:
     """Raise SettingError if an authentication setting names a Java class that is not built in."""
     known = [JAVA_PACKAGE + short for short in _KNOWN_CLASSES.get(unprefixed_key, ())]
     if known and name not in known:
-        reason = f"Java classes cannot be loaded here. Built in: {', '.join(known)}"
+        reason = f"minikafka cannot load Java classes. The built-in classes are {', '.join(known)}"
         raise SettingError(key, str(name), reason)
 
 
@@ -77,7 +77,9 @@ def require_allowed_urls(values: Mapping[str, str], properties: Mapping[str, str
     allowed = properties.get(_ALLOWED_URLS, "").split(",")
     for key, url in values.items():
         if key.endswith(used) and url.strip() not in allowed:
-            raise SettingError(key, url, f"Allow it by -D{_ALLOWED_URLS}=URL in KAFKA_OPTS")
+            raise SettingError(
+                key, url, f"To allow this URL, add -D{_ALLOWED_URLS}=URL to KAFKA_OPTS"
+            )
 
 
 class SaslSettings(Declared):

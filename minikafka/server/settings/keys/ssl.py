@@ -115,5 +115,8 @@ def require_whole_pem(values: Mapping[str, str]) -> None:
     """
     for key, text in values.items():
         if "ssl." in key and text.count("-----BEGIN ") > text.count("-----END "):
-            reason = "its PEM has no end; in a file every line but the last needs a backslash"
+            reason = (
+                "the PEM text has no END line; in a properties file, every line of the value "
+                "except the last needs a backslash at its end"
+            )
             raise SettingError(key, "[hidden]", reason)
