@@ -34,7 +34,7 @@ from minikafka.protocol import primitives
 from minikafka.protocol.errors import MalformedMessage
 from minikafka.protocol.primitives import ArrayReaders
 from minikafka.protocol.schema import FRESH, PRIMITIVES, Field
-from minikafka.protocol.source import Source, least_bytes_of, live_fields, struct_for
+from minikafka.protocol.source import Source, fields_in_version, min_field_bytes, struct_for
 from minikafka.protocol.types import ZERO_UUID, Message
 
 
@@ -128,7 +128,7 @@ class DecoderCompiler:
     def _struct(self, struct: type, flexible: bool) -> str:
         """Emit the code that reads a struct, and return the name of the variable that holds it."""
         source = self._source
-        ordinary, tagged, absent = live_fields(struct, self._version)
+        ordinary, tagged, absent = fields_in_version(struct, self._version)
         instance = source.fresh("o")
         source.names[struct.__name__] = struct
         source.add(f"{instance} = new({struct.__name__})")
@@ -270,7 +270,7 @@ class DecoderCompiler:
     def _array(self, field: Field, target: str, flexible: bool, where: str) -> None:
         source = self._source
         count = self._count(flexible)
-        least = least_bytes_of(field, self._version, flexible, element=True)
+        least = min_field_bytes(field, self._version, flexible, element=True)
         assert least > 0, f"{where}: empty elements would make the array length unbounded"
         size = count if least == 1 else f"{count} * {least}"
         with source.block(f"if {count} >= 0:"):

@@ -38,7 +38,7 @@ from minikafka.protocol import primitives
 from minikafka.protocol.errors import UnencodableMessage, UnsupportedVersion
 from minikafka.protocol.primitives import ArrayWriters
 from minikafka.protocol.schema import PRIMITIVES, Field
-from minikafka.protocol.source import Source, live_fields, struct_for
+from minikafka.protocol.source import Source, fields_in_version, struct_for
 from minikafka.protocol.types import EncodedArray, Message
 
 # Record batches up to this size are cheaper to copy than to pass on as a separate part.
@@ -135,7 +135,7 @@ class EncoderCompiler:
     # Structs
 
     def _struct(self, struct: type, instance: str, flexible: bool) -> None:
-        ordinary, tagged, absent = live_fields(struct, self._version)
+        ordinary, tagged, absent = fields_in_version(struct, self._version)
         for field in absent:
             if not field.ignorable:
                 where = f"{struct.__name__}.{field.name}"

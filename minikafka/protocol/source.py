@@ -88,7 +88,7 @@ class Source:
         return "\n".join(self._lines)
 
 
-def live_fields(struct: type, version: int) -> tuple[list[Field], list[Field], list[Field]]:
+def fields_in_version(struct: type, version: int) -> tuple[list[Field], list[Field], list[Field]]:
     """Split a struct's fields for a version into ordinary, tagged (sorted by tag) and absent
     fields.
     """
@@ -104,14 +104,14 @@ def live_fields(struct: type, version: int) -> tuple[list[Field], list[Field], l
     return ordinary, tagged, absent
 
 
-def least_bytes(struct: type, version: int, flexible: bool) -> int:
+def min_struct_bytes(struct: type, version: int, flexible: bool) -> int:
     """Return the minimum encoded size of a struct, which the decoder uses to reject impossible
     counts.
     """
-    ordinary, _, _ = live_fields(struct, version)
+    ordinary, _, _ = fields_in_version(struct, version)
     total = 1 if flexible else 0
     for field in ordinary:
-        total += 1 if _is_bare_null(field, version) else least_bytes_of(field, version, flexible)
+        total += 1 if _is_bare_null(field, version) else min_field_bytes(field, version, flexible)
     return total
 
 
@@ -119,7 +119,7 @@ def _is_bare_null(field: Field, version: int) -> bool:
     return field.struct is not None and not field.is_array and field.nullable_in(version)
 
 
-def least_bytes_of(field: Field, version: int, flexible: bool, element: bool = False) -> int:
+def min_field_bytes(field: Field, version: int, flexible: bool, element: bool = False) -> int:
     """Return the minimum encoded size of a field, or of one element of its array if `element` is
     true.
     """
@@ -127,7 +127,7 @@ def least_bytes_of(field: Field, version: int, flexible: bool, element: bool = F
     if field.is_array and not element:
         return 1 if flexible else 4
     if field.struct is not None:
-        return least_bytes(field.struct, version, flexible)
+        return min_struct_bytes(field.struct, version, flexible)
     if field.type_name == "Uuid":
         return 16
     code = PRIMITIVES[field.type_name]

@@ -160,5 +160,5 @@ def first_difference(expected: Any, actual: Any, path: str) -> str | None:
         parts = ((f"{path}[{index}]", *pair) for index, pair in pairs)
     else:
         return _same(path, expected, actual)
-    differences = (first_difference(old, new, place) for place, old, new in parts)
+    differences = (first_difference(old, new, item_path) for item_path, old, new in parts)
     return next((text for text in differences if text), None)

@@ -148,9 +148,9 @@ class ActiveFaults:
         self._lock = threading.RLock()
 
     @property
-    def harms_nodes(self) -> bool:
+    def impairs_nodes(self) -> bool:
         """Whether an active fault may prevent a node from serving requests or replicating."""
-        return any(_harms_nodes(each) for fault in self._faults for each in fault.effects)
+        return any(_impairs_nodes(each) for fault in self._faults for each in fault.effects)
 
     def begin(
         self, text: str, *effects: Effect, first: Callable[[], object] | None = None
@@ -159,7 +159,7 @@ class ActiveFaults:
         to the nodes.
         """
         with self._lock:
-            if any(map(_harms_nodes, effects)) and not self.harms_nodes:
+            if any(map(_impairs_nodes, effects)) and not self.impairs_nodes:
                 self._create_internal_topics()
             self._nodes.events.add("fault", text)
             if first is not None:
@@ -193,11 +193,11 @@ class ActiveFaults:
         with self._lock:
             if fault not in self._faults:
                 return
-            nodes, had_harmed = self._nodes, self.harms_nodes
+            nodes, was_impaired = self._nodes, self.impairs_nodes
             self._faults.remove(fault)
             self._apply(fault)
-            if had_harmed and not self.harms_nodes:
-                nodes.settle()
+            if was_impaired and not self.impairs_nodes:
+                nodes.wait_until_in_sync()
             for each in fault.effects:
                 if isinstance(each, Undo):
                     each.run()
@@ -208,9 +208,9 @@ class ActiveFaults:
         nodes, outages = self._nodes, self._effects(Outage)
         for fault in ended:
             nodes.events.add("fault", f"end of: {fault.text}")
-        nodes.impose("network.set_faults", self._effects(LinkFault))
-        nodes.impose("disk.set_faults", self._effects(DiskFault))
-        nodes.impose("requests.set_faults", self._effects(RequestFault))
+        nodes.set_on_all("network.set_faults", self._effects(LinkFault))
+        nodes.set_on_all("disk.set_faults", self._effects(DiskFault))
+        nodes.set_on_all("requests.set_faults", self._effects(RequestFault))
         failing = {n for f in self._effects(DiskFault) if f.errno == errno.EIO for n in f.nodes}
         for node, has_failed in nodes.call_all("agent.has_failed").items():
             if has_failed:
@@ -228,7 +228,7 @@ class ActiveFaults:
     def _can_serve(self, node: int) -> bool:
         running, voters = self._nodes.running, voter_count(len(self._nodes.ids))
         has_quorum = 2 * sum(each <= voters for each in running) > voters
-        is_hindered = any(map(_harms_nodes, self._effects(LinkFault))) or self._effects(DiskFault)
+        is_hindered = any(map(_impairs_nodes, self._effects(LinkFault))) or self._effects(DiskFault)
         return node in running and has_quorum and not is_hindered
 
     def _create_internal_topics(self) -> None:
@@ -238,13 +238,13 @@ class ActiveFaults:
         """
         nodes, names = self._nodes, [CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC]
         if len(nodes.ids) > 1 and not nodes.view().topics.keys() >= set(names):
-            nodes.spread(nodes.call_controller("metadata.create_with_defaults", names))
+            nodes.wait_for_metadata(nodes.call_controller("metadata.create_with_defaults", names))
 
     def _effects(self, kind: type[E]) -> list[E]:
         return [each for fault in self._faults for each in fault.effects if isinstance(each, kind)]
 
 
-def _harms_nodes(effect: Effect) -> bool:
+def _impairs_nodes(effect: Effect) -> bool:
     if isinstance(effect, LinkFault):
         return all(set(end) - {CLIENTS} for end in (effect.sources, effect.targets))
     return isinstance(effect, Outage | DiskFault)

@@ -75,7 +75,7 @@ class ClientLoop:
         """
 
         async def run() -> T:
-            WALL_TIME_NS.set(_within_reach(WALL_TIME_NS.get()))
+            WALL_TIME_NS.set(_limit_clock_skew(WALL_TIME_NS.get()))
             return await begin()
 
         if self._is_closed:
@@ -140,7 +140,7 @@ def result_of(future: Future[T]) -> T:
     return future.result()
 
 
-def _within_reach(time_ns: Callable[[], int]) -> Callable[[], int]:
+def _limit_clock_skew(time_ns: Callable[[], int]) -> Callable[[], int]:
     """Wrap the clock that timestamps records, so that brokers accept the timestamps.
 
     The wrapper returns real time if the test has set its clock too far into the future.

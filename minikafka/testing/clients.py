@@ -155,22 +155,22 @@ async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None)
         if not deadline.expired():
             raise
     raise WaitTimeout(
-        f"timed out after {limit_s:g} s: {_standstill(reader._target)} "
+        f"timed out after {limit_s:g} s: {_describe_idle_consumer(reader._target)} "
         "(to wait longer, set the consumer's `read_timeout` or --minikafka-timeout)"
     )
 
 
-def _standstill(consumer: Any) -> str:
+def _describe_idle_consumer(consumer: Any) -> str:
     """Describe the state of a consumer that received no record, for the message of WaitTimeout."""
     settings = consumer._settings
     if hasattr(consumer, "release"):
-        return _queue_standstill(consumer)
+        return _describe_idle_share_consumer(consumer)
     sought = [*settings.topics, *([settings.pattern.pattern] if settings.pattern else [])]
     states = [
-        f"{place.topic}-{place.partition} "
+        f"{topic_partition.topic}-{topic_partition.partition} "
         + {None: "was not fetched", 0: "has no new records"}.get(lag, f"has lag {lag} (paused?)")
-        for place in sorted(consumer.assignment)
-        for lag in [consumer.lag(place)]
+        for topic_partition in sorted(consumer.assignment)
+        for lag in [consumer.lag(topic_partition)]
     ]
     return (
         f"{consumer._config.client_id} received no record"
@@ -180,10 +180,10 @@ def _standstill(consumer: Any) -> str:
     )
 
 
-def _queue_standstill(consumer: Any) -> str:
+def _describe_idle_share_consumer(consumer: Any) -> str:
     settings = consumer._settings
-    places = ", ".join(f"{topic}-{index}" for topic, index in consumer.assignment)
-    reads = f"it is assigned {places}" if places else "it has no assigned partitions"
+    assigned = ", ".join(f"{topic}-{index}" for topic, index in consumer.assignment)
+    reads = f"it is assigned {assigned}" if assigned else "it has no assigned partitions"
     if held := consumer.metrics().get("records-held"):
         reads += f", and has not acknowledged {held:g} records"
     return (

@@ -33,7 +33,7 @@ from minikafka.testing.processes.options import (
     topic_arguments,
     versions_by_key,
 )
-from minikafka.testing.running import hold, leave_events
+from minikafka.testing.running import attach_events, register_cluster
 from minikafka.testing.security.access import Access
 from minikafka.testing.security.options import ADMIN, Security, security_options
 from minikafka.testing.state import Snapshot, StateKeeper
@@ -171,7 +171,7 @@ class Cluster:
                 self.create_topic(name, **keywords)
             self._initial = self._state.snapshot() if self.options.topics else self._state.empty
             nodes.events.begin()
-            hold(self, self.bootstrap, nodes.events, resources)
+            register_cluster(self, self.bootstrap, nodes.events, resources)
             self._resources = resources.pop_all()
         return self
 
@@ -185,7 +185,7 @@ class Cluster:
 
     def __exit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
         if self._resources is not None:
-            leave_events(self.event_log, error)
+            attach_events(self.event_log, error)
         self.close()
 
     async def __aenter__(self) -> Self:
@@ -246,7 +246,9 @@ class Cluster:
         """
         is_unused = not any(self._nodes.call_all("agent.has_written", name).values())
         arguments = (name, partitions, replication_factor, as_properties(config), is_unused)
-        self._nodes.spread(self._nodes.call_controller("metadata.create_topic", *arguments))
+        self._nodes.wait_for_metadata(
+            self._nodes.call_controller("metadata.create_topic", *arguments)
+        )
         return name
 
     def topics(self) -> dict[str, list[PartitionInfo]]:
@@ -524,7 +526,7 @@ class Cluster:
         Raises:
             ClusterError: A transaction is open, or an active fault impairs a node.
         """
-        if self._active_faults.harms_nodes:
+        if self._active_faults.impairs_nodes:
             raise ClusterError(
                 "cannot take a snapshot while a fault impairs a node; end the faults first"
             )
@@ -659,10 +661,10 @@ def _launch(
     nodes = Nodes(launcher, specs, events)
     resources.callback(nodes.close)
     if DEFAULTS.whole_log:
-        nodes.impose("log.show_all")
+        nodes.set_on_all("log.show_all")
     for node in nodes.ids:
         nodes.start(node)
-    nodes.settle()
+    nodes.wait_until_in_sync()
     return nodes, keys
 
 

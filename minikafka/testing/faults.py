@@ -85,7 +85,7 @@ class Faults:
             ClusterError: The cluster did not recover in time.
         """
         if self._active.end_all():
-            self._nodes.settle()
+            self._nodes.wait_until_in_sync()
 
     # -- processes --------------------------------------------------------------------------------
 
@@ -405,7 +405,7 @@ class Faults:
         nodes, before = self._nodes, self._inspector.leader(topic, partition)
 
         def elect(node: int | None) -> None:
-            nodes.spread(nodes.call_controller("metadata.elect", topic, partition, node))
+            nodes.wait_for_metadata(nodes.call_controller("metadata.elect", topic, partition, node))
 
         def move_back() -> None:
             found = nodes.view().topics.get(topic, ()) if before in nodes.running else ()

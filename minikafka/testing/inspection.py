@@ -97,7 +97,7 @@ class Inspector:
         nodes = self._nodes
         topic = TRANSACTION_STATE_TOPIC if group is None else CONSUMER_OFFSETS_TOPIC
         if topic not in nodes.view().topics:
-            nodes.spread(nodes.call_controller("metadata.create_with_defaults", [topic]))
+            nodes.wait_for_metadata(nodes.call_controller("metadata.create_with_defaults", [topic]))
         count = len(nodes.view().partitions(topic))
         key = transactional_id if group is None else group
         return topic, nodes.call(nodes.running[0], "agent.partition_for", key, count)
@@ -160,11 +160,15 @@ class Inspector:
             if each not in view.topics:
                 raise NotReadyError(f"topic {each} does not exist")
             for index in range(len(view.topics[each])):
-                place, leader = (each, index), view.leader(each, index)
-                next_record = partial(self._nodes.call, leader, "logs.next_record", *place)
-                unread, note = next_record(group.committed.get(place, 0)), ""
-                if queue is not None and place in queue.progress:
-                    unread, note = _first_unfinished(queue.progress[place], unread, next_record)
+                topic_partition, leader = (each, index), view.leader(each, index)
+                next_record = partial(
+                    self._nodes.call, leader, "logs.next_record", *topic_partition
+                )
+                unread, note = next_record(group.committed.get(topic_partition, 0)), ""
+                if queue is not None and topic_partition in queue.progress:
+                    unread, note = _first_unfinished(
+                        queue.progress[topic_partition], unread, next_record
+                    )
                 if unread is not None:
                     raise NotReadyError(
                         f"group {name} has not {'finished' if queue else 'committed'} record "
@@ -186,7 +190,9 @@ class Inspector:
         # fetch.
         if queue is not None and member_count:
             topics = self._nodes.view().topics
-            assigned = {place for member in group.members for place in member.partitions}
+            assigned = {
+                topic_partition for member in group.members for topic_partition in member.partitions
+            }
             for topic in sorted(topics.keys() & queue.topics):
                 for index in range(len(topics[topic])):
                     if (topic, index) not in group.committed or not assigned:

@@ -18,7 +18,7 @@ closed.
 """
 
 
-def hold(cluster: object, bootstrap: str, events: EventLog, until: ExitStack) -> None:
+def register_cluster(cluster: object, bootstrap: str, events: EventLog, until: ExitStack) -> None:
     """Register a cluster until `until` closes, which keeps it alive and visible to
     failure reports.
     """
@@ -26,7 +26,7 @@ def hold(cluster: object, bootstrap: str, events: EventLog, until: ExitStack) ->
     until.callback(RUNNING.pop, events)
 
 
-def leave_events(events: EventLog, error: object) -> None:
+def attach_events(events: EventLog, error: object) -> None:
     """Attach a cluster's events to `error`, if an exception is about to close the cluster."""
     if isinstance(error, BaseException):
         vars(error).setdefault(EVENTS_OF_ERROR, []).append((RUNNING[events][1], events.read()))

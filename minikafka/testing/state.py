@@ -68,7 +68,7 @@ class StateKeeper:
         directory = f"{nodes.directory}/snapshot-{next(self._numbers)}"
         try:
             nodes.call_all("network.hold_clients", True)
-            view = nodes.settle()
+            view = nodes.wait_until_in_sync()
             nodes.call_all("transactions.require_ended")
             nodes.call_all("queues.require_stored")
             real_os.mkdir(directory)
@@ -99,7 +99,7 @@ class StateKeeper:
         spare_producers &= len(nodes.ids) == 1
         try:
             nodes.call_all("network.hold_clients", True)
-            view = nodes.settle(INTERNAL_TOPICS)
+            view = nodes.wait_until_in_sync(INTERNAL_TOPICS)
             positions = [p for each in nodes.call_all("positions.current").values() for p in each]
             closed = self._close_clients(keep, spare_producers)
             self._time_machine.set_offset(snapshot.clock_offset_ms)
@@ -137,7 +137,7 @@ class StateKeeper:
         closed = sorted(set().union(*by_node.values()))
         earlier = [client for client in self._left_over if client not in closed]
         self._left_over = [*earlier, *closed][-_LEFT_OVER_MAX:]
-        self._nodes.impose("left_over.set_ids", self._left_over)
+        self._nodes.set_on_all("left_over.set_ids", self._left_over)
         return closed
 
     def _restore_topics(
@@ -163,11 +163,11 @@ class StateKeeper:
         created = {name: wanted[name] for name in wanted if name in removed or name not in present}
         highest = max(nodes.call_all("metadata.highest_leader_epoch").values())
         self._first_leader_epoch = max(self._first_leader_epoch, highest + 1)
-        nodes.impose("agent.set_first_leader_epoch", self._first_leader_epoch)
+        nodes.set_on_all("agent.set_first_leader_epoch", self._first_leader_epoch)
         if created:
             filled = {key: state for key, state in snapshot.logs.items() if key[0] in created}
             nodes.call_all("logs.fill_when_created", snapshot.directory, filled)
-        nodes.spread(
+        nodes.wait_for_metadata(
             nodes.call_controller("metadata.restore", removed, created, snapshot.settings, emptied)
         )
         return removed

@@ -48,7 +48,7 @@ class TimeMachine:
                 f"silent names no known group member or transactional producer: {sorted(unknown)}"
             )
         since_ms = nodes.real_time_ms()
-        for before_ms, after_ms in pairwise(_stops(by_ms)):
+        for before_ms, after_ms in pairwise(_step_boundaries(by_ms)):
             step = (self.offset_ms + after_ms, after_ms - before_ms, 0 if before_ms else by_ms)
             nodes.call_all("agent.step", *step, silent)
         self._set_history((*self._history, (since_ms, self.offset_ms + by_ms)))
@@ -63,7 +63,7 @@ class TimeMachine:
 
     def _set_history(self, history: tuple[tuple[int, int], ...]) -> None:
         self._history = history
-        self._nodes.impose("clock.set_history", history)
+        self._nodes.set_on_all("clock.set_history", history)
 
 
 def _require_file_time_after(directory: str, time_ms: int) -> None:
@@ -77,7 +77,7 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
         raise NotReadyError(f"the file timestamps in {directory} still lag behind the clock")
 
 
-def _stops(by_ms: int) -> list[int]:
+def _step_boundaries(by_ms: int) -> list[int]:
     """Return the step boundaries of an advance in milliseconds: 0, 1 s, 4 s, 16 s, …,
     and `by_ms`.
     """

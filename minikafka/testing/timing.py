@@ -72,7 +72,7 @@ def _parse_timeout(text: str) -> float:
     return seconds(float(text) if re.fullmatch(r"\d+(\.\d+)?", text) else text)
 
 
-def patience_s() -> float:
+def node_timeout_s() -> float:
     """Return how long the test kit waits for its own nodes: the run's timeout, but at least 30
     seconds.
     """
@@ -96,7 +96,7 @@ def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
 
     After `limit_s` seconds, the last NotReadyError propagates.
     """
-    deadline_s = monotonic_s() + (patience_s() if limit_s is None else limit_s)
+    deadline_s = monotonic_s() + (node_timeout_s() if limit_s is None else limit_s)
     pause_s = _FIRST_PAUSE_S
     while True:
         try:

@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeAlias
 from minikafka.server.regex.characters import CharacterSet
 
 
-class Place(IntFlag):
+class Assertion(IntFlag):
     r"""The zero-width conditions that can hold between two characters, as tested by `^`, `$` and
     `\b`.
     """
@@ -30,10 +30,10 @@ class Character(NamedTuple):
     characters: CharacterSet
 
 
-class At(NamedTuple):
+class Anchor(NamedTuple):
     """Matches the empty string at a position where a zero-width condition holds."""
 
-    place: Place
+    assertion: Assertion
 
 
 class Sequence(NamedTuple):
@@ -56,4 +56,4 @@ class Repeat(NamedTuple):
     most: int | None
 
 
-Node: TypeAlias = Character | At | Sequence | Choice | Repeat
+Node: TypeAlias = Character | Anchor | Sequence | Choice | Repeat

@@ -11,12 +11,20 @@ from typing import NamedTuple
 
 from minikafka.server.regex.characters import CharacterSet
 from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.nodes import At, Character, Choice, Node, Place, Repeat, Sequence
+from minikafka.server.regex.nodes import (
+    Anchor,
+    Assertion,
+    Character,
+    Choice,
+    Node,
+    Repeat,
+    Sequence,
+)
 from minikafka.server.regex.syntax import parse
 
 PROGRAM_MAX = 2_500
 """The maximum number of instructions in a pattern, which bounds the work for each character."""
-REMEMBERED_MAX = 1 << 18
+CACHED_INSTRUCTIONS_MAX = 1 << 18
 """The total number of instructions in cached states at which the cache is cleared."""
 _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz")
 
@@ -24,29 +32,29 @@ _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwx
 class _Instruction(NamedTuple):
     """One state of the automaton, which continues at all of the instructions in `after`.
 
-    If `characters` is set, the instruction consumes one character from that set. If `place` is set,
-    that zero-width condition must hold. An empty `after` means that the text has matched.
+    If `characters` is set, the instruction consumes one character from that set. If `assertion` is
+    set, that zero-width condition must hold. An empty `after` means that the text has matched.
     """
 
     after: tuple[int, ...]
     characters: CharacterSet | None = None
-    place: Place | None = None
+    assertion: Assertion | None = None
 
 
 class Pattern:
     """A compiled RE2 regular expression that is matched against whole strings."""
 
-    __slots__ = ("_has_places", "_program", "_remembered", "_start", "_steps")
+    __slots__ = ("_cached_size", "_has_assertions", "_program", "_start", "_steps")
 
     def __init__(self, pattern: str) -> None:
         """Compile `pattern`. Raises `PatternError` if it is invalid or too large."""
         compiled = _Compiler(pattern)
         self._program = compiled.program
         self._start = frozenset((compiled.start,))
-        self._has_places = any(each.place is not None for each in self._program)
+        self._has_assertions = any(each.assertion is not None for each in self._program)
         # Maps (state, conditions, next character or "" at the end) to the next state.
-        self._steps: dict[tuple[frozenset[int], Place, str], frozenset[int]] = {}
-        self._remembered = 0
+        self._steps: dict[tuple[frozenset[int], Assertion, str], frozenset[int]] = {}
+        self._cached_size = 0
 
     def matches(self, text: str) -> bool:
         """Return whether the pattern matches all of `text`."""
@@ -63,22 +71,22 @@ class Pattern:
         A large pattern can take a millisecond per character. After each step that was not cached,
         the generator yields the number of instructions that it visited.
         """
-        state, before, place = self._start, "", Place(0)
+        state, before, assertion = self._start, "", Assertion(0)
         for character in (*text, ""):
-            if self._has_places:
-                place = _place(before, character)
-            step = (state, place, character)
+            if self._has_assertions:
+                assertion = _assertions_between(before, character)
+            step = (state, assertion, character)
             following = self._steps.get(step)
             if following is None:
-                following, effort = self._take(*step)
+                following, effort = self._compute_step(*step)
                 yield effort
             if not following:
                 return False
             state, before = following, character
         return True
 
-    def _take(
-        self, state: frozenset[int], place: Place, character: str
+    def _compute_step(
+        self, state: frozenset[int], assertion: Assertion, character: str
     ) -> tuple[frozenset[int], int]:
         """Compute and cache the state after `character`. Return it with the number of visited
         instructions.
@@ -100,15 +108,15 @@ class Pattern:
             elif not after:
                 if not character:
                     following.add(number)
-            elif wanted is None or wanted & place:
+            elif wanted is None or wanted & assertion:
                 pending.extend(each for each in after if each not in seen)
                 seen.update(after)
         found = frozenset(following)
-        self._remembered += len(found) + 1
-        if self._remembered > REMEMBERED_MAX:
+        self._cached_size += len(found) + 1
+        if self._cached_size > CACHED_INSTRUCTIONS_MAX:
             self._steps.clear()
-            self._remembered = len(found) + 1
-        self._steps[state, place, character] = found
+            self._cached_size = len(found) + 1
+        self._steps[state, assertion, character] = found
         return found, len(seen)
 
 
@@ -133,8 +141,8 @@ class _Compiler:
         match node:
             case Character(characters):
                 return self._emit(_Instruction((after,), characters))
-            case At(place):
-                return self._emit(_Instruction((after,), place=place))
+            case Anchor(assertion):
+                return self._emit(_Instruction((after,), assertion=assertion))
             case Sequence(parts):
                 for part in reversed(parts):
                     after = self._add(part, after)
@@ -159,18 +167,18 @@ class _Compiler:
         return start
 
 
-def _place(before: str, behind: str) -> Place:
+def _assertions_between(before: str, after: str) -> Assertion:
     """Return the zero-width conditions between two characters. "" represents the start or end of
     the text.
     """
-    is_boundary = (before in _WORD) != (behind in _WORD)
-    place = Place.WORD_BOUNDARY if is_boundary else Place.NO_WORD_BOUNDARY
+    is_boundary = (before in _WORD) != (after in _WORD)
+    assertion = Assertion.WORD_BOUNDARY if is_boundary else Assertion.NO_WORD_BOUNDARY
     if not before:
-        place |= Place.TEXT_START | Place.LINE_START
+        assertion |= Assertion.TEXT_START | Assertion.LINE_START
     elif before == "\n":
-        place |= Place.LINE_START
-    if not behind:
-        place |= Place.TEXT_END | Place.LINE_END
-    elif behind == "\n":
-        place |= Place.LINE_END
-    return place
+        assertion |= Assertion.LINE_START
+    if not after:
+        assertion |= Assertion.TEXT_END | Assertion.LINE_END
+    elif after == "\n":
+        assertion |= Assertion.LINE_END
+    return assertion

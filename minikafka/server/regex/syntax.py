@@ -19,7 +19,15 @@ from minikafka.server.regex.characters import (
     unicode_class,
 )
 from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.nodes import At, Character, Choice, Node, Place, Repeat, Sequence
+from minikafka.server.regex.nodes import (
+    Anchor,
+    Assertion,
+    Character,
+    Choice,
+    Node,
+    Repeat,
+    Sequence,
+)
 
 REPEAT_MAX = 1000
 """The largest count that is allowed in `{n,m}`."""
@@ -34,11 +42,11 @@ _OCTAL = re.compile(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})")
 _HEXADECIMAL = re.compile(r"\\x(?:([0-9A-Fa-f]{2})|\{([0-9A-Fa-f]+)\})")
 _BAD_ESCAPE = re.compile(r"\\(?:x\{[0-9A-Fa-f]*|x[0-9A-Fa-f]?|).?", re.DOTALL)
 _CONTROL = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
-_PLACES = {
-    "A": Place.TEXT_START,
-    "z": Place.TEXT_END,
-    "b": Place.WORD_BOUNDARY,
-    "B": Place.NO_WORD_BOUNDARY,
+_ASSERTIONS = {
+    "A": Assertion.TEXT_START,
+    "z": Assertion.TEXT_END,
+    "b": Assertion.WORD_BOUNDARY,
+    "B": Assertion.NO_WORD_BOUNDARY,
 }
 
 
@@ -112,9 +120,13 @@ class _Parser:
         if character == ".":
             sequence.append(Character(self._any()))
         elif character == "^":
-            sequence.append(At(Place.LINE_START if "m" in self._flags else Place.TEXT_START))
+            sequence.append(
+                Anchor(Assertion.LINE_START if "m" in self._flags else Assertion.TEXT_START)
+            )
         elif character == "$":
-            sequence.append(At(Place.LINE_END if "m" in self._flags else Place.TEXT_END))
+            sequence.append(
+                Anchor(Assertion.LINE_END if "m" in self._flags else Assertion.TEXT_END)
+            )
         else:
             sequence.append(self._literal(character))
 
@@ -203,9 +215,9 @@ class _Parser:
     def _escape(self, sequence: list[Node]) -> None:
         pattern, start = self._pattern, self._at
         letter = pattern[start + 1 : start + 2]
-        if letter in _PLACES and letter:
+        if letter in _ASSERTIONS and letter:
             self._at += 2
-            sequence.append(At(_PLACES[letter]))
+            sequence.append(Anchor(_ASSERTIONS[letter]))
         elif letter == "Q":
             end = pattern.find("\\E", start + 2)
             quoted = pattern[start + 2 : end if end >= 0 else None]

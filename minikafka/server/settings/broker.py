@@ -146,8 +146,8 @@ class BrokerSettings(NodeSettings):
         An empty host means the local address to which the client connected. Port 0 means the port
         that the socket was bound to.
         """
-        told = self.advertised_listeners or self.broker_listeners()
-        for listener in told:
+        candidates = self.advertised_listeners or self.broker_listeners()
+        for listener in candidates:
             if listener.name == listener_name:
                 return listener._replace(host="") if listener.host in _ANY_HOST else listener
         return None

@@ -89,17 +89,17 @@ def _require_controller_listeners(settings: NodeSettings) -> None:
 def _require_broker_listeners(settings: NodeSettings) -> None:
     controllers = set(settings.controller_listener_names)
     own = [listener.name for listener in settings.listeners]
-    told = [listener.name for listener in settings.advertised_listeners] or own
+    advertised_names = [listener.name for listener in settings.advertised_listeners] or own
     shown = listeners_text(settings.advertised_listeners or settings.listeners)
-    if not set(told) - controllers:
+    if not set(advertised_names) - controllers:
         text = "must name at least one listener that is not in controller.listener.names"
         raise SettingError("advertised.listeners", shown, text)
     between = settings.inter_broker_listener_name
-    if between not in told or between in controllers:
-        options = ", ".join(name for name in told if name not in controllers)
+    if between not in advertised_names or between in controllers:
+        options = ", ".join(name for name in advertised_names if name not in controllers)
         text = f"must be one of the advertised listeners: {options}"
         raise SettingError("inter.broker.listener.name", between, text)
-    if not set(told) <= set(own):
+    if not set(advertised_names) <= set(own):
         raise SettingError(
             "advertised.listeners", shown, f"must be among listeners: {', '.join(own)}"
         )
@@ -124,10 +124,10 @@ def _require_own_directories(settings: NodeSettings) -> None:
     if "*" in settings.cordoned_log_dirs and len(settings.cordoned_log_dirs) > 1:
         text = "* means all directories and cannot be combined with other entries"
         raise SettingError("cordoned.log.dirs", ",".join(settings.cordoned_log_dirs), text)
-    strange = set(settings.cordoned_log_dirs) - {"*", *settings.log_dirs}
-    if strange:
+    unknown = set(settings.cordoned_log_dirs) - {"*", *settings.log_dirs}
+    if unknown:
         text = "may only name directories of log.dirs, or * for all of them"
-        raise SettingError("cordoned.log.dirs", ",".join(sorted(strange)), text)
+        raise SettingError("cordoned.log.dirs", ",".join(sorted(unknown)), text)
 
 
 def _require_amounts(settings: NodeSettings) -> None:

@@ -201,25 +201,25 @@ def setting(
             value.
         allow_empty: False if a list must have at least one element.
     """
-    made: Setting[T] = Setting()
-    made.key = key
-    made.attribute = key.replace(".", "_")
-    made.default = default
-    made.kind = kind
-    made.doc = doc
-    made.at_least = at_least
-    made.at_most = at_most
-    made.one_of = one_of
-    made.check = check
-    made.dynamic = dynamic
-    made.sensitive = sensitive
-    made.synonyms = synonyms
-    made.required = required
-    made.internal = internal
-    made.acted_upon = acted_upon
-    made.relied_upon = relied_upon
-    made.allow_empty = allow_empty
-    return made
+    declaration: Setting[T] = Setting()
+    declaration.key = key
+    declaration.attribute = key.replace(".", "_")
+    declaration.default = default
+    declaration.kind = kind
+    declaration.doc = doc
+    declaration.at_least = at_least
+    declaration.at_most = at_most
+    declaration.one_of = one_of
+    declaration.check = check
+    declaration.dynamic = dynamic
+    declaration.sensitive = sensitive
+    declaration.synonyms = synonyms
+    declaration.required = required
+    declaration.internal = internal
+    declaration.acted_upon = acted_upon
+    declaration.relied_upon = relied_upon
+    declaration.allow_empty = allow_empty
+    return declaration
 
 
 def optional(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:

@@ -32,11 +32,11 @@ def parse_properties(text: str) -> dict[str, str]:
     """
     pairs = {}
     for line in _logical_lines(text):
-        strange = _CONTROLS.intersection(line)
-        if strange:
-            shown = "".join(letter for letter in line if letter not in strange)
+        controls = _CONTROLS.intersection(line)
+        if controls:
+            shown = "".join(letter for letter in line if letter not in controls)
             raise PropertiesError(
-                f"{shown!r} contains the control character U+{ord(min(strange)):04X}: save the "
+                f"{shown!r} contains the control character U+{ord(min(controls)):04X}: save the "
                 "file "
                 "as UTF-8"
             )

@@ -110,18 +110,18 @@ def group_settings() -> dict[str, Setting[Any]]:
     Each declaration's `synonyms` names the broker key that supplies the default, or the key itself
     if there is none.
     """
-    declared = {made.key: made for made in read_table(_GROUP_TABLE)}
+    declared = {declaration.key: declaration for declaration in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
-    for key, made in declared.items():
-        made.acted_upon = True
-        made.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
+    for key, declaration in declared.items():
+        declaration.acted_upon = True
+        declaration.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
     return declared
 
 
 @cache
 def client_metrics_settings() -> dict[str, Setting[Any]]:
     """Return the declarations of the client metrics subscription configs by key."""
-    return {made.key: made for made in read_table(_METRICS_TABLE)}
+    return {declaration.key: declaration for declaration in read_table(_METRICS_TABLE)}
 
 
 @cache

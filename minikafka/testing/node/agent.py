@@ -17,7 +17,7 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.ipc.specs import NodeSpec
 from minikafka.testing.node.broker_log import BrokerLog
 from minikafka.testing.node.clock import MovableClock
-from minikafka.testing.node.coordinators import Groups, Presence, Transactions
+from minikafka.testing.node.coordinators import ConnectionTracker, Groups, Transactions
 from minikafka.testing.node.disk import FaultyDisk
 from minikafka.testing.node.interceptor import RequestFilters
 from minikafka.testing.node.left_over import LeftOverClients
@@ -112,7 +112,7 @@ class Agent:
         self.set_first_leader_epoch(self._first_leader_epoch)
 
     def _intercept(self, dispatcher: Dispatcher) -> Interceptor:
-        services, presence = dispatcher.services, Presence()
+        services, connections = dispatcher.services, ConnectionTracker()
         positions = Positions(services.replicas)
         self._clock.replicas = services.replicas
         self._metadata = Metadata(self._broker, services, self._events)
@@ -121,8 +121,8 @@ class Agent:
         self._throttler = dispatcher.throttler
         self._logs = Logs(services)
         self._queues = Queues(services)
-        self._groups = Groups(services, presence, self._events)
-        self._transactions = Transactions(services, presence, self._events)
+        self._groups = Groups(services, connections, self._events)
+        self._transactions = Transactions(services, connections, self._events)
         self._parts |= {
             "metadata": self._metadata,
             "security": SecurityMetadata(self._metadata),
@@ -139,7 +139,7 @@ class Agent:
             api_versions=self._spec.api_versions,
             faults=self._request_faults,
             left_over=self._left_over,
-            filters=(presence.filter, self._groups.filter, positions.filter),
+            filters=(connections.filter, self._groups.filter, positions.filter),
         ).intercept
 
     # -- commands that work at any time -----------------------------------------------------------

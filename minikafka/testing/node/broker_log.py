@@ -14,9 +14,9 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.network import Network
 
 _LOG: Final = logging.getLogger("minikafka.broker")
-_OF_CONNECTIONS: Final = ("minikafka.network", "minikafka.security")
-_OF_QUEUES: Final = "minikafka.share"
-_ABOUT_A_PEER: Final = "%s:%d "
+_CONNECTION_LOGGERS: Final = ("minikafka.network", "minikafka.security")
+_SHARE_LOGGER: Final = "minikafka.share"
+_PEER_PREFIX: Final = "%s:%d "
 """The prefix of the network and security log formats whose first arguments are a peer's host and
 port.
 """
@@ -35,15 +35,15 @@ class BrokerLog(logging.Handler):
         self._is_whole = False
         logging.getLogger().addHandler(self)
         logging.getLogger("asyncio").setLevel(logging.WARNING)
-        for name in _OF_CONNECTIONS:
+        for name in _CONNECTION_LOGGERS:
             logging.getLogger(name).setLevel(logging.DEBUG)
-        logging.getLogger(_OF_QUEUES).setLevel(logging.INFO)
+        logging.getLogger(_SHARE_LOGGER).setLevel(logging.INFO)
         logging.captureWarnings(True)
 
     def show_all(self) -> None:
         """Record every log line as an event, regardless of `minikafka.log.level`."""
         self._is_whole = True
-        for name in (None, _OF_QUEUES):
+        for name in (None, _SHARE_LOGGER):
             logging.getLogger(name).setLevel(logging.DEBUG)
 
     def configure(self, settings: BrokerSettings) -> None:
@@ -68,12 +68,12 @@ class BrokerLog(logging.Handler):
         log level.
         """
         relay = None
-        if record.name.startswith(_OF_CONNECTIONS) and str(record.msg).startswith(_ABOUT_A_PEER):
+        if record.name.startswith(_CONNECTION_LOGGERS) and str(record.msg).startswith(_PEER_PREFIX):
             relay = self._network.relay_at(tuple(record.args or ())[:2])
         if relay is not None:
             client = relay.client_id or "a client"
             self._events.add("connection", f"{client} at {self.format(record)}")
-        elif record.name == _OF_QUEUES:
+        elif record.name == _SHARE_LOGGER:
             self._events.add("queue", self.format(record))
         elif record.levelno >= logging.getLogger().level:
             self._events.add("log", self.format(record))

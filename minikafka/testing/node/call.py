@@ -16,7 +16,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import Api
 from minikafka.testing.ipc.topic_fields import TOPIC_FIELDS
 
-Place = tuple[str, int | None]
+PartitionKey = tuple[str, int | None]
 """A topic name and a partition index. The index is None for an API that lists only topics."""
 
 _NO_FETCH_SESSION: Final = -1
@@ -72,7 +72,7 @@ class Call:
         known = self.services.image.topics_by_id.get(topic.topic_id)
         return "" if known is None else known.name
 
-    def places(self) -> Iterator[tuple[Place, Any]]:
+    def partition_entries(self) -> Iterator[tuple[PartitionKey, Any]]:
         """Yield each (topic, partition) of the request with its entry. The API must be in
         `TOPIC_FIELDS`.
         """
@@ -91,7 +91,7 @@ class Call:
         The decoded records are views of a shared buffer that will be reused.
         """
         if self.key == ApiKey.PRODUCE:
-            for _, entry in self.places():
+            for _, entry in self.partition_entries():
                 entry.records = entry.records and memoryview(bytearray(entry.records))
 
     def leave_fetch_session(self) -> None:
@@ -107,11 +107,13 @@ class Call:
         """Answer the whole request with an error."""
         self.is_refused, self.refusal = True, self._refusal(self.request, code)
 
-    def refuse_places(self, places: Mapping[Place, Any], code: ErrorCode) -> None:
+    def refuse_partitions(
+        self, partition_entries: Mapping[PartitionKey, Any], code: ErrorCode
+    ) -> None:
         """Answer the given partitions with an error, and leave the others for the broker to
         process.
         """
-        entries = {id(entry) for entry in places.values()}
+        entries = {id(entry) for entry in partition_entries.values()}
         rest = self._part(lambda entry: id(entry) not in entries)
         if not getattr(rest, TOPIC_FIELDS[self.key].topics):
             self.refuse(code)

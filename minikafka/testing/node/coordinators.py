@@ -33,46 +33,51 @@ _MODERN_HEARTBEATS: Final = (
     ApiKey.SHARE_GROUP_HEARTBEAT,
     ApiKey.STREAMS_GROUP_HEARTBEAT,
 )
-_OF_MEMBERS: Final = (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.HEARTBEAT, *_MODERN_HEARTBEATS)
-_SPEAKER_FIELDS: Final = {
-    **dict.fromkeys(_OF_MEMBERS, "member_id"),
+_MEMBERSHIP_APIS: Final = (
+    ApiKey.JOIN_GROUP,
+    ApiKey.SYNC_GROUP,
+    ApiKey.HEARTBEAT,
+    *_MODERN_HEARTBEATS,
+)
+_ID_FIELDS: Final = {
+    **dict.fromkeys(_MEMBERSHIP_APIS, "member_id"),
     ApiKey.INIT_PRODUCER_ID: "transactional_id",
     ApiKey.ADD_PARTITIONS_TO_TXN: "v3_and_below_transactional_id",
     ApiKey.END_TXN: "transactional_id",
 }
-_SPEAKERS_MAX: Final = 10_000
+_TRACKED_IDS_MAX: Final = 10_000
 _MARKER_POLLS: Final = 2000
 _MARKER_POLL_S: Final = 0.001
 
 
-class Presence:
+class ConnectionTracker:
     """Tracks the connection on which each member id and transactional id was last used."""
 
     def __init__(self) -> None:
-        self._speakers: dict[str, tuple[str, ClientConnection]] = {}
+        self._last_used: dict[str, tuple[str, ClientConnection]] = {}
 
     def filter(self, call: Call) -> None:
         """Record the client id and connection of a request that has a member id or transactional
         id.
         """
-        field = _SPEAKER_FIELDS.get(call.key)
+        field = _ID_FIELDS.get(call.key)
         if field is not None and (name := getattr(call.request, field)):
-            self._speakers.pop(name, None)
-            self._speakers[name] = call.client_id, call.exchange.connection
-            if len(self._speakers) > _SPEAKERS_MAX:
-                del self._speakers[next(iter(self._speakers))]
+            self._last_used.pop(name, None)
+            self._last_used[name] = call.client_id, call.exchange.connection
+            if len(self._last_used) > _TRACKED_IDS_MAX:
+                del self._last_used[next(iter(self._last_used))]
 
     def client_id(self, name: str) -> str:
         """Return the id of the client that last used this member or transactional id
         here, or "".
         """
-        return self._speakers[name][0] if name in self._speakers else ""
+        return self._last_used[name][0] if name in self._last_used else ""
 
-    def has_left(self, name: str) -> bool:
+    def is_disconnected(self, name: str) -> bool:
         """Return whether the connection that last used this member or transactional
         id is closed.
         """
-        return name in self._speakers and self._speakers[name][1].closed
+        return name in self._last_used and self._last_used[name][1].closed
 
 
 class Groups:
@@ -81,16 +86,18 @@ class Groups:
     Methods raise NotReadyError while a shard is loading, or if another node coordinates the group.
     """
 
-    def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
+    def __init__(
+        self, services: BrokerServices, connections: ConnectionTracker, events: EventLog
+    ) -> None:
         self._services = services
-        self._presence = presence
+        self._connections = connections
         self._events = events
         self._logged: dict[str, str] = {}
-        self._removed: deque[str] = deque(maxlen=_SPEAKERS_MAX)
+        self._removed: deque[str] = deque(maxlen=_TRACKED_IDS_MAX)
 
     def filter(self, call: Call) -> None:
         """Arrange for the group's new state to be logged as an event after a membership request."""
-        if call.key in _OF_MEMBERS or call.key == ApiKey.LEAVE_GROUP:
+        if call.key in _MEMBERSHIP_APIS or call.key == ApiKey.LEAVE_GROUP:
             log = partial(self._log, call.request.group_id)
             call.observers.append(log)
             # The response to JoinGroup is only sent when the rebalance completes.
@@ -146,7 +153,9 @@ class Groups:
         `silent`.
         """
         for shard, group, member in list(self._members()):
-            is_silent = self._presence.has_left(member.member_id) or set(member.names) & set(silent)
+            is_silent = self._connections.is_disconnected(member.member_id) or set(
+                member.names
+            ) & set(silent)
             if is_silent and shard.shorten_session(group, member.member_id, by_ms):
                 self._events.add("group", f"{group}: {member.client_id} has timed out")
                 self._removed.append(member.member_id)
@@ -206,15 +215,17 @@ class Transactions:
     transactional id.
     """
 
-    def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
+    def __init__(
+        self, services: BrokerServices, connections: ConnectionTracker, events: EventLog
+    ) -> None:
         self._services = services
-        self._presence = presence
+        self._connections = connections
         self._events = events
 
     def names(self) -> list[str]:
         """Return all transactional ids and the client ids of their producers."""
         ids = [name for shard in self._shards() for name in shard.ids()]
-        return [*ids, *map(self._presence.client_id, ids)]
+        return [*ids, *map(self._connections.client_id, ids)]
 
     async def fence(self, transactional_id: str) -> None:
         """Fence the producer that uses a transactional id.
@@ -234,8 +245,8 @@ class Transactions:
         """
         for shard in self._shards():
             for name in shard.ids():
-                is_named = name in silent or self._presence.client_id(name) in silent
-                if not (is_named or self._presence.has_left(name)):
+                is_named = name in silent or self._connections.client_id(name) in silent
+                if not (is_named or self._connections.is_disconnected(name)):
                     shard.keep_alive(name, by_ms)
                 elif shard.times_out_within(name, by_ms):
                     shard.abort(name)

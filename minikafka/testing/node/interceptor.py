@@ -178,14 +178,16 @@ def _errors(call: Call, struct: Any, topic: str) -> Iterator[str]:
     for field in codes:
         if (code := getattr(struct, field)) not in _ROUTINE:
             index = getattr(struct, "partition_index", getattr(struct, "index", None))
-            place = topic if index is None else f"{topic or 'unknown topic'}-{index}"
-            yield error_code(code).name + (f" for {place}" if place else "") + _remedy(code)
+            where = topic if index is None else f"{topic or 'unknown topic'}-{index}"
+            yield (
+                error_code(code).name + (f" for {where}" if where else "") + _install_hint_for(code)
+            )
     for field in lists:
         for each in getattr(struct, field) or ():
             yield from _errors(call, each, topic)
 
 
-def _remedy(code: int) -> str:
+def _install_hint_for(code: int) -> str:
     """Return an installation hint if the error is caused by a missing compression library, or else
     "".
 

@@ -22,7 +22,7 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.call import Call
 from minikafka.testing.node.network import Network
 
-_OF_PRODUCERS: Final = frozenset(
+_PRODUCER_APIS: Final = frozenset(
     {
         ApiKey.API_VERSIONS,
         ApiKey.SASL_HANDSHAKE,
@@ -66,15 +66,15 @@ class LeftOverClients:
             return []
         relay.identify(call.client_id)
         relay.is_dormant = False
-        relay.only_produces &= call.key in _OF_PRODUCERS
+        relay.only_produces &= call.key in _PRODUCER_APIS
         if call.key == ApiKey.PRODUCE and relay.was_spared:
-            return _creatable((topic for (topic, _), _ in call.places()), context)
+            return _creatable((topic for (topic, _), _ in call.partition_entries()), context)
         is_left_over = relay.was_spared or call.client_id in self._ids
         if call.key == ApiKey.ADD_PARTITIONS_TO_TXN and is_left_over:
             # librdkafka would retry this request forever without requesting the topic's metadata.
             return _creatable((each.name for each in call.request.v3_and_below_topics), context)
         if call.key == ApiKey.METADATA and call.request.allow_auto_topic_creation and is_left_over:
-            for topic in _creatable((topic for (topic, _), _ in call.places()), context):
+            for topic in _creatable((topic for (topic, _), _ in call.partition_entries()), context):
                 self._events.add(
                     "state",
                     f"{call.client_id} recreated the topic {topic} by requesting its metadata; "

@@ -25,7 +25,7 @@ class Network:
         self._node = spec.node_id
         self.node_by_port = spec.node_by_port
         self._relays: dict[Relay, None] = {}
-        self._of_clients: dict[tuple[object, ...], Relay] = {}
+        self._client_relays: dict[tuple[object, ...], Relay] = {}
         self._faults: list[LinkFault] = []
         self._holds: list[LinkFault] = []
         self._changed = asyncio.Event()
@@ -62,7 +62,7 @@ class Network:
 
     def relay_at(self, address: tuple[object, ...]) -> Relay | None:
         """Return the relay of the client connection from this (host, port), or None."""
-        return self._of_clients.get(address)
+        return self._client_relays.get(address)
 
     def client_ids(self) -> list[str]:
         """Return the client id of each open client connection that has sent a request.
@@ -104,12 +104,12 @@ class Network:
     def _update(self, relay: Relay) -> None:
         if relay.is_closing() and not relay.has_socket:
             self._relays.pop(relay, None)
-            if self._of_clients.get(relay.address) is relay:
-                del self._of_clients[relay.address]
+            if self._client_relays.get(relay.address) is relay:
+                del self._client_relays[relay.address]
             return
         self._relays[relay] = None
         if relay.peer == CLIENTS:
-            self._of_clients[relay.address] = relay
+            self._client_relays[relay.address] = relay
         inward, outward = self._matching(self._faults + self._holds, relay.peer, relay.client_id)
         relay.outward.set_faults(outward)
         relay.inward.set_faults(inward)

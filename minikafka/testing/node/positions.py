@@ -18,7 +18,7 @@ from minikafka.server.network.client_connection import ClientConnection
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.testing.ipc.shared_files import increment
 from minikafka.testing.ipc.specs import Rewind
-from minikafka.testing.node.call import Call, Place
+from minikafka.testing.node.call import Call, PartitionKey
 
 
 class _Reader:
@@ -26,8 +26,8 @@ class _Reader:
 
     def __init__(self, client_id: str) -> None:
         self.client_id = client_id
-        self.offsets: dict[Place, int] = {}
-        self.looked_up: set[Place] = set()
+        self.offsets: dict[PartitionKey, int] = {}
+        self.looked_up: set[PartitionKey] = set()
 
 
 class Positions:
@@ -39,16 +39,16 @@ class Positions:
         self._rewinds: list[Rewind] = []
         self._refused: list[Rewind] = []
 
-    def current(self) -> list[tuple[str, Place, int]]:
+    def current(self) -> list[tuple[str, PartitionKey, int]]:
         """Return (client id, partition, offset) for each consumer's last Fetch of a partition led
         here.
         """
         self._forget_closed()
         return [
-            (reader.client_id, place, offset)
+            (reader.client_id, topic_partition, offset)
             for reader in self._readers.values()
-            for place, offset in reader.offsets.items()
-            if self._leads(place)
+            for topic_partition, offset in reader.offsets.items()
+            if self._leads(topic_partition)
         ]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
@@ -71,7 +71,11 @@ class Positions:
         if call.key == ApiKey.FETCH:
             self._fetch(call, self._readers[connection])
             return
-        asked = {place for place, entry in call.places() if entry.timestamp < 0}
+        asked = {
+            topic_partition
+            for topic_partition, entry in call.partition_entries()
+            if entry.timestamp < 0
+        }
         self._readers[connection].looked_up |= asked
         if self._refused:
             call.edits.append(partial(self._answer_offsets, call.client_id, asked))
@@ -82,25 +86,27 @@ class Positions:
             if call.is_refused:
                 return
         stale = {}
-        for place, entry in call.places():
-            if place not in reader.offsets and not self._leads(place):
+        for topic_partition, entry in call.partition_entries():
+            if topic_partition not in reader.offsets and not self._leads(topic_partition):
                 continue
-            if place not in reader.offsets and self._is_stale(reader, place, entry.fetch_offset):
-                stale[place] = entry
+            if topic_partition not in reader.offsets and self._is_stale(
+                reader, topic_partition, entry.fetch_offset
+            ):
+                stale[topic_partition] = entry
             else:
-                reader.offsets[place] = entry.fetch_offset
+                reader.offsets[topic_partition] = entry.fetch_offset
         if stale:
-            call.refuse_places(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
+            call.refuse_partitions(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
 
-    def _is_stale(self, reader: _Reader, place: Place, offset: int) -> bool:
+    def _is_stale(self, reader: _Reader, topic_partition: PartitionKey, offset: int) -> bool:
         """Return whether a consumer's first Fetch of a partition uses an offset from before the
         reset.
 
         The check uses up one pending rewind for the consumer's client id.
         """
-        if place in reader.looked_up:
+        if topic_partition in reader.looked_up:
             return False
-        for each in _of(self._rewinds, reader.client_id, place):
+        for each in _rewinds_for(self._rewinds, reader.client_id, topic_partition):
             self._rewinds.remove(each)
             # Otherwise the consumer has already fetched from another node.
             if increment(each.counter) == 1:
@@ -110,18 +116,20 @@ class Positions:
                 return is_stale
         return False
 
-    def _answer_offsets(self, client_id: str, asked: Collection[Place], response: Any) -> None:
+    def _answer_offsets(
+        self, client_id: str, asked: Collection[PartitionKey], response: Any
+    ) -> None:
         for topic in response.topics:
             for partition in topic.partitions:
-                place = (topic.name, partition.partition_index)
-                waiting = _of(self._refused, client_id, place)
-                if waiting and place in asked and not partition.error_code:
+                topic_partition = (topic.name, partition.partition_index)
+                waiting = _rewinds_for(self._refused, client_id, topic_partition)
+                if waiting and topic_partition in asked and not partition.error_code:
                     self._refused.remove(waiting[0])
                     partition.offset = waiting[0].offset
 
-    def _leads(self, place: Place) -> bool:
+    def _leads(self, topic_partition: PartitionKey) -> bool:
         try:
-            return self._replicas.partition(place[0], place[1] or 0).is_leader
+            return self._replicas.partition(topic_partition[0], topic_partition[1] or 0).is_leader
         except KafkaError:
             return False
 
@@ -129,5 +137,9 @@ class Positions:
         self._readers = {each: reader for each, reader in self._readers.items() if not each.closed}
 
 
-def _of(rewinds: Iterable[Rewind], client_id: str, place: Place) -> list[Rewind]:
-    return [each for each in rewinds if each.client == client_id and each.partition == place]
+def _rewinds_for(
+    rewinds: Iterable[Rewind], client_id: str, topic_partition: PartitionKey
+) -> list[Rewind]:
+    return [
+        each for each in rewinds if each.client == client_id and each.partition == topic_partition
+    ]

@@ -138,7 +138,7 @@ class Relay(asyncio.Protocol):
             self._header = b""
             self._on_change(self)
         self.inward.send(data)
-        self._regulate()
+        self._apply_backpressure()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.has_socket = False
@@ -146,18 +146,18 @@ class Relay(asyncio.Protocol):
 
     def pause_writing(self) -> None:
         self._is_writable = False
-        self._regulate()
+        self._apply_backpressure()
 
     def resume_writing(self) -> None:
         self._is_writable = True
-        self._regulate()
+        self._apply_backpressure()
 
     # -- the broker's transport -------------------------------------------------------------------
 
     def write(self, data: Any) -> None:
         if data and not self._is_closing:
             self.outward.send(bytes(data))
-            self._regulate()
+            self._apply_backpressure()
 
     def writelines(self, parts: Iterable[Any]) -> None:
         self.write(b"".join(parts))
@@ -195,7 +195,7 @@ class Relay(asyncio.Protocol):
             self._transport.close()
         elif not self._transport.is_closing():
             self._transport.write(chunk)
-            self._regulate()
+            self._apply_backpressure()
 
     def _receive(self, chunk: bytes) -> None:
         if not self._is_closing:
@@ -218,9 +218,9 @@ class Relay(asyncio.Protocol):
                 self.inner.buffer_updated(size)
             else:
                 self.inner.data_received(bytes(data))
-        self._regulate()
+        self._apply_backpressure()
 
-    def _regulate(self) -> None:
+    def _apply_backpressure(self) -> None:
         """Propagate backpressure between the socket and the broker, in both directions."""
         if self._is_closing or self._transport.is_closing():
             return

@@ -69,7 +69,9 @@ class RequestFaults:
                 return
         for fault in candidates:
             is_error = fault.action == "error"
-            if (is_error and call.is_refused) or not (self._matches(fault, call) and _takes(fault)):
+            if (is_error and call.is_refused) or not (
+                self._matches(fault, call) and _count_match(fault)
+            ):
                 continue
             if is_error:
                 self._refuse(fault, call)
@@ -94,7 +96,7 @@ class RequestFaults:
         elif fault.topic is None and fault.partition is None:
             call.refuse(code)
         else:
-            call.refuse_places(_selected(fault, call), code)
+            call.refuse_partitions(_selected(fault, call), code)
 
     def _hold(
         self, fault: RequestFault, call: Call, send: Callable[[bytes], None], data: bytes
@@ -116,7 +118,7 @@ def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
         held.pop(call)()
 
 
-def _takes(fault: RequestFault) -> bool:
+def _count_match(fault: RequestFault) -> bool:
     """Count a matching request, and return whether the fault's `skip` and `limit` select it."""
     number = increment(fault.counter) - fault.skip
     return number > 0 and (fault.limit is None or number <= fault.limit)
@@ -125,7 +127,7 @@ def _takes(fault: RequestFault) -> bool:
 def _selected(fault: RequestFault, call: Call) -> dict[Any, Any]:
     return {
         (topic, partition): entry
-        for (topic, partition), entry in call.places()
+        for (topic, partition), entry in call.partition_entries()
         if fault.topic in (None, topic) and fault.partition in (None, partition)
     }
 

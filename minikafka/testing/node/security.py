@@ -113,7 +113,7 @@ class ClientListener:
     def read_keys(self, renewal_count: int) -> None:
         """Reload the key store.
 
-        `renewal_count` only makes each call distinct for `Nodes.impose`.
+        `renewal_count` only makes each call distinct for `Nodes.set_on_all`.
         """
         if (services := self._services) is None:
             return

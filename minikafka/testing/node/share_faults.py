@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from minikafka.server.replication.share.sessions import ShareSession, TopicIdPartition
     from minikafka.testing.node.call import Call
 
-_OF_THE_REQUEST: Final = (
+_TOP_LEVEL_ERRORS: Final = (
     ErrorCode.SHARE_SESSION_NOT_FOUND,
     ErrorCode.INVALID_SHARE_SESSION_EPOCH,
     ErrorCode.SHARE_SESSION_LIMIT_REACHED,
@@ -32,7 +32,7 @@ def refuse(call: Call, code: ErrorCode) -> None:
     """Fail all partitions of the request with `code`. For a fetch, also fail those of its share
     session.
     """
-    if code in _OF_THE_REQUEST:
+    if code in _TOP_LEVEL_ERRORS:
         call.refuse(code)
         return
     request = call.request = copy(call.request)
@@ -77,10 +77,12 @@ def _fail_fetch(
         return
     session = _sessions(call.services).get((call.request.group_id, call.request.member_id))
     topics: dict[Any, list[share_fetch.PartitionData]] = {}
-    for place in {**acknowledges, **(session.partitions if session else {})}:
-        failed = share_fetch.PartitionData(partition_index=place[1], error_code=code)
-        failed.acknowledge_error_code = code if acknowledges.get(place) else ErrorCode.NONE
-        topics.setdefault(place[0], []).append(failed)
+    for topic_partition in {**acknowledges, **(session.partitions if session else {})}:
+        failed = share_fetch.PartitionData(partition_index=topic_partition[1], error_code=code)
+        failed.acknowledge_error_code = (
+            code if acknowledges.get(topic_partition) else ErrorCode.NONE
+        )
+        topics.setdefault(topic_partition[0], []).append(failed)
     response.responses = [
         share_fetch.ShareFetchableTopicResponse(topic_id=topic_id, partitions=partitions)
         for topic_id, partitions in topics.items()

@@ -114,7 +114,7 @@ class Nodes:
                 self._launcher.call("pause", self.pids[node])
 
     def resume(self, node: int) -> None:
-        """Resume a paused node, and resend the commands that were registered with `impose`."""
+        """Resume a paused node, and resend the commands that were registered with `set_on_all`."""
         with self._lock:
             if node in self.paused:
                 self.paused.remove(node)
@@ -155,7 +155,7 @@ class Nodes:
         """
         return retry(lambda: self.call(self.controller(), command, *arguments))
 
-    def impose(self, command: str, *arguments: object) -> None:
+    def set_on_all(self, command: str, *arguments: object) -> None:
         """Run a state-setting command on all nodes, including nodes that start or resume later."""
         with self._lock:
             if self._conditions.get(command) != arguments:
@@ -212,7 +212,7 @@ class Nodes:
             raise NotReadyError("there is no active controller")
         return max(epochs, key=epochs.__getitem__)
 
-    def spread(self, offset: int) -> None:
+    def wait_for_metadata(self, offset: int) -> None:
         """Wait until all running, unfenced nodes have applied the metadata up to `offset`."""
 
         def attempt() -> None:
@@ -228,10 +228,12 @@ class Nodes:
         Raises ValueError if its settings are invalid, and ClusterError if it fails to start.
         """
         if not retry(lambda: self._call_each([node], "agent.wait_until_serving", ())):
-            said = [each.text for each in self.events.read() if each.node == node]
-            raise ClusterError(f"node {node} has exited: {said[-1] if said else 'see stderr'}")
+            messages = [each.text for each in self.events.read() if each.node == node]
+            raise ClusterError(
+                f"node {node} has exited: {messages[-1] if messages else 'see stderr'}"
+            )
 
-    def settle(self, topics: Collection[str] | None = None) -> ClusterView:
+    def wait_until_in_sync(self, topics: Collection[str] | None = None) -> ClusterView:
         """Wait until all nodes serve requests and `topics` (by default all topics) are in sync.
 
         Return the metadata at that point. Raises ClusterError on timeout.
@@ -249,5 +251,5 @@ class Nodes:
         for node in self.ids:
             self.wait_until_serving(node)
         view = retry(attempt)
-        self.spread(view.offset)
+        self.wait_for_metadata(view.offset)
         return view

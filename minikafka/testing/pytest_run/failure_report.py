@@ -39,10 +39,10 @@ def _section(
     suffix: str, events: Sequence[Event], left_open: Mapping[str, str]
 ) -> Iterator[tuple[str, str]]:
     if events:
-        said = " ".join(each.text for each in events).replace(",", " ").replace(":", " ")
+        event_text = " ".join(each.text for each in events).replace(",", " ").replace(":", " ")
         lines = [format_events(events, whole=DEFAULTS.whole_log)] + [
             f"{test} left the client {client!r} open"
             for client, test in left_open.items()
-            if f" {client} " in f" {said} "
+            if f" {client} " in f" {event_text} "
         ]
         yield f"Kafka cluster events{suffix}", "\n".join(lines)

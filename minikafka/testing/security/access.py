@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.testing.active_faults import Undo
 from minikafka.testing.processes.nodes import Nodes
-from minikafka.testing.security.options import Acl, SecurityOptions, parse_rights, require_password
+from minikafka.testing.security.options import (
+    Acl,
+    SecurityOptions,
+    parse_permissions,
+    require_password,
+)
 
 if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
@@ -66,7 +71,7 @@ class Access:
         if not options or options.acls is None:
             raise ValueError("this cluster has no ACLs; add 'rights' to its `security` argument")
         own = {acl for acl in options.acls if acl.user == options.require_user(user)}
-        acls = tuple(parse_rights(user, rights) or own)
+        acls = tuple(parse_permissions(user, rights) or own)
         if not acls or not own.issuperset(acls):
             raise ValueError(f"{user} was not granted {', '.join(rights) or 'any permission'}")
 
@@ -91,7 +96,7 @@ class Access:
         def apply() -> None:
             keys.issue(user, is_expired=user in self._expired)
             self._renewal_count += 1
-            self._nodes.impose("listener.read_keys", self._renewal_count)
+            self._nodes.set_on_all("listener.read_keys", self._renewal_count)
 
         return _change(self._expired, user, apply)
 
@@ -100,7 +105,7 @@ class Access:
         self._options("tokens", "oauthbearer")
 
         def apply() -> None:
-            self._nodes.impose("listener.expire_tokens", bool(self._expired_tokens))
+            self._nodes.set_on_all("listener.expire_tokens", bool(self._expired_tokens))
 
         return _change(self._expired_tokens, None, apply)
 
@@ -112,7 +117,7 @@ class Access:
         return self._keys.options
 
     def _commit(self, command: str, *arguments: object) -> None:
-        self._nodes.spread(self._nodes.call_controller(command, *arguments))
+        self._nodes.wait_for_metadata(self._nodes.call_controller(command, *arguments))
 
 
 def _change(entries: list[Any], entry: object, apply: Callable[[], None]) -> Change:

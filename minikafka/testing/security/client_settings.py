@@ -21,7 +21,7 @@ PLAIN_DATA: Final = ("java", "librdkafka", "confluent-kafka")
 _SUBJECT: Final = "unsecuredLoginStringClaim_sub"
 
 
-class _Login(NamedTuple):
+class _Credentials(NamedTuple):
     """A user's connection details. A field is None if the cluster's security does not need it."""
 
     protocol: str = "PLAINTEXT"
@@ -48,8 +48,8 @@ def client_settings(
     """
     if client not in _CLIENTS:
         raise ValueError(f"unknown client library {client!r}; use one of {', '.join(_CLIENTS)}")
-    login = _Login() if keys is None else _login(keys, user, password)
-    settings = _CLIENTS[client](bootstrap, login)
+    credentials = _Credentials() if keys is None else _credentials(keys, user, password)
+    settings = _CLIENTS[client](bootstrap, credentials)
     return {key: value for key, value in settings.items() if value is not None}
 
 
@@ -66,94 +66,98 @@ def as_properties_file(settings: Mapping[str, str]) -> bytes:
     return "\n".join([*lines, ""]).encode()
 
 
-def _login(keys: Keys, user: str, password: str | None) -> _Login:
+def _credentials(keys: Keys, user: str, password: str | None) -> _Credentials:
     options = keys.options
     options.require_user(user)
     ca_file = keys.ca_file if options.has_tls else None
     key_file = keys.key_file(user) if options.kind == "mtls" else None
-    login = _Login(options.protocol, ca_file, key_file, options.mechanism)
+    credentials = _Credentials(options.protocol, ca_file, key_file, options.mechanism)
     if options.mechanism == "OAUTHBEARER":
-        return login._replace(token_user=user)
+        return credentials._replace(token_user=user)
     if options.mechanism is not None:
         password = options.passwords[user] if password is None else password
-        return login._replace(user=user, password=password)
-    return login
+        return credentials._replace(user=user, password=password)
+    return credentials
 
 
-def _sdk(bootstrap: str, login: _Login) -> Settings:
+def _sdk(bootstrap: str, credentials: _Credentials) -> Settings:
     """Return the SDK's keyword arguments. The address is omitted because it is a positional
     argument.
     """
     return {
-        "security_protocol": login.protocol,
-        "ssl_cafile": login.ca_file,
-        "ssl_certfile": login.key_file,
-        "sasl_mechanism": login.mechanism,
-        "sasl_username": login.user,
-        "sasl_password": login.password,
-        "sasl_token_provider": login.token if login.token_user else None,
+        "security_protocol": credentials.protocol,
+        "ssl_cafile": credentials.ca_file,
+        "ssl_certfile": credentials.key_file,
+        "sasl_mechanism": credentials.mechanism,
+        "sasl_username": credentials.user,
+        "sasl_password": credentials.password,
+        "sasl_token_provider": credentials.token if credentials.token_user else None,
     }
 
 
-def _librdkafka(bootstrap: str, login: _Login) -> Settings:
+def _librdkafka(bootstrap: str, credentials: _Credentials) -> Settings:
     return {
         "bootstrap.servers": bootstrap,
-        "security.protocol": login.protocol,
-        "ssl.ca.location": login.ca_file,
-        "ssl.certificate.location": login.key_file,
-        "ssl.key.location": login.key_file,
-        "sasl.mechanism": login.mechanism,
-        "sasl.username": login.user,
-        "sasl.password": login.password,
-        "enable.sasl.oauthbearer.unsecure.jwt": login.token_user and "true",
-        "sasl.oauthbearer.config": login.token_user and f"principal={login.token_user}",
+        "security.protocol": credentials.protocol,
+        "ssl.ca.location": credentials.ca_file,
+        "ssl.certificate.location": credentials.key_file,
+        "ssl.key.location": credentials.key_file,
+        "sasl.mechanism": credentials.mechanism,
+        "sasl.username": credentials.user,
+        "sasl.password": credentials.password,
+        "enable.sasl.oauthbearer.unsecure.jwt": credentials.token_user and "true",
+        "sasl.oauthbearer.config": credentials.token_user and f"principal={credentials.token_user}",
     }
 
 
-def _java(bootstrap: str, login: _Login) -> Settings:
-    given = {"username": login.user, "password": login.password, _SUBJECT: login.token_user}
+def _java(bootstrap: str, credentials: _Credentials) -> Settings:
+    given = {
+        "username": credentials.user,
+        "password": credentials.password,
+        _SUBJECT: credentials.token_user,
+    }
     options = {key: value for key, value in given.items() if value is not None}
     return {
         "bootstrap.servers": bootstrap,
-        "security.protocol": login.protocol,
-        "ssl.truststore.type": login.ca_file and "PEM",
-        "ssl.truststore.location": login.ca_file,
-        "ssl.keystore.type": login.key_file and "PEM",
-        "ssl.keystore.location": login.key_file,
-        "sasl.mechanism": login.mechanism,
-        "sasl.jaas.config": login.mechanism and jaas_entry(login.mechanism, options),
+        "security.protocol": credentials.protocol,
+        "ssl.truststore.type": credentials.ca_file and "PEM",
+        "ssl.truststore.location": credentials.ca_file,
+        "ssl.keystore.type": credentials.key_file and "PEM",
+        "ssl.keystore.location": credentials.key_file,
+        "sasl.mechanism": credentials.mechanism,
+        "sasl.jaas.config": credentials.mechanism and jaas_entry(credentials.mechanism, options),
     }
 
 
-def _kafka_python(bootstrap: str, login: _Login) -> Settings:
+def _kafka_python(bootstrap: str, credentials: _Credentials) -> Settings:
     provider = None
-    if login.token_user:
+    if credentials.token_user:
         module = "kafka.net.sasl.oauth" if find_spec("kafka.net") else "kafka.sasl.oauth"
-        provider = _token_provider(module, lambda self: login.token())
-    return _python_client(bootstrap, login, provider)
+        provider = _token_provider(module, lambda self: credentials.token())
+    return _python_client(bootstrap, credentials, provider)
 
 
-def _aiokafka(bootstrap: str, login: _Login) -> Settings:
+def _aiokafka(bootstrap: str, credentials: _Credentials) -> Settings:
     async def token(self: object) -> str:
-        return login.token()
+        return credentials.token()
 
-    provider = _token_provider("aiokafka.abc", token) if login.token_user else None
-    return _python_client(bootstrap, login, provider)
+    provider = _token_provider("aiokafka.abc", token) if credentials.token_user else None
+    return _python_client(bootstrap, credentials, provider)
 
 
-def _python_client(bootstrap: str, login: _Login, token_provider: object) -> Settings:
+def _python_client(bootstrap: str, credentials: _Credentials, token_provider: object) -> Settings:
     context = None
-    if login.ca_file is not None:
-        context = ssl.create_default_context(cafile=login.ca_file)
-        if login.key_file is not None:
-            context.load_cert_chain(login.key_file)
+    if credentials.ca_file is not None:
+        context = ssl.create_default_context(cafile=credentials.ca_file)
+        if credentials.key_file is not None:
+            context.load_cert_chain(credentials.key_file)
     return {
         "bootstrap_servers": bootstrap,
-        "security_protocol": login.protocol,
+        "security_protocol": credentials.protocol,
         "ssl_context": context,
-        "sasl_mechanism": login.mechanism,
-        "sasl_plain_username": login.user,
-        "sasl_plain_password": login.password,
+        "sasl_mechanism": credentials.mechanism,
+        "sasl_plain_username": credentials.user,
+        "sasl_plain_password": credentials.password,
         "sasl_oauth_token_provider": token_provider,
     }
 

@@ -82,7 +82,7 @@ def security_options(given: Security | None) -> SecurityOptions | None:
         )
     if not isinstance(rights, Mapping | None):
         raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")
-    acls = [acl for user, own in (rights or {}).items() for acl in parse_rights(user, own)]
+    acls = [acl for user, own in (rights or {}).items() for acl in parse_permissions(user, own)]
     passwords = _passwords(fields.get("users") or (), rights or ())
     return SecurityOptions(kind, has_tls, passwords, None if rights is None else frozenset(acls))
 
@@ -107,17 +107,17 @@ def require_password(password: object) -> str:
     return password
 
 
-def parse_rights(user: str, rights: Iterable[str]) -> list[Acl]:
+def parse_permissions(user: str, rights: Iterable[str]) -> list[Acl]:
     """Parse a user's permissions into ACLs. Raises ValueError for an invalid permission.
 
     Examples are "read,write topic orders", "read group billing-*" and "describe cluster".
     """
     if user == ADMIN:
         raise ValueError(f"{ADMIN} is a super user, so its permissions cannot be set")
-    return [acl for right in _as_list(rights) for acl in _parse_right(user, right)]
+    return [acl for right in _as_list(rights) for acl in _parse_permission(user, right)]
 
 
-def _parse_right(user: str, right: str) -> list[Acl]:
+def _parse_permission(user: str, right: str) -> list[Acl]:
     words = str(right).split(maxsplit=2)
     if [word.lower() for word in words[1:]] == ["cluster"]:
         words.append(CLUSTER_NAME)

@@ -68,6 +68,6 @@ def test_a_pattern_may_not_grow_without_bounds() -> None:
 
 
 def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minikafka.server.regex.pattern.REMEMBERED_MAX", 10)
+    monkeypatch.setattr("minikafka.server.regex.pattern.CACHED_INSTRUCTIONS_MAX", 10)
     pattern = Pattern("(a|b)*a(a|b){3}")
     assert [pattern.matches(text) for text in ("bbbab", "aabbb", "aaaa")] == [False, True, True]

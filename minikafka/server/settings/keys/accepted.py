@@ -57,20 +57,20 @@ REMOVED: Final = frozenset(
 def accepted_settings() -> dict[str, Setting[Any]]:
     """Return the declarations of all accepted but unused keys, by key."""
     tables = (accepted_security.TABLE, accepted_coordinators.TABLE, accepted_operation.TABLE)
-    found = (made for table in tables for made in read_table(table))
-    return {made.key: made for made in found}
+    found = (each for table in tables for each in read_table(table))
+    return {each.key: each for each in found}
 
 
 def read_table(table: str) -> list[Setting[Any]]:
     """Parse a text table of settings into declarations."""
-    made: list[Setting[Any]] = []
+    declarations: list[Setting[Any]] = []
     for line in table.splitlines():
         if line.startswith(" "):
-            last = made[-1]
+            last = declarations[-1]
             last.doc = f"{last.doc} {line.strip()}".lstrip()
         elif line:
-            made.append(_read_entry(line))
-    return made
+            declarations.append(_read_entry(line))
+    return declarations
 
 
 def _read_entry(line: str) -> Setting[Any]:
