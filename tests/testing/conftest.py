@@ -1,4 +1,6 @@
-"""One broker and one cluster of three for the kit's own tests, without its plugin."""
+"""Fixtures for the test kit's own tests: a one-broker and a three-broker cluster, without the
+plugin.
+"""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, closing

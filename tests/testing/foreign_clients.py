@@ -1,4 +1,4 @@
-"""librdkafka's clients, with short backoffs, as witnesses of what the kit does."""
+"""librdkafka clients with short backoffs, which the tests use to observe the test kit's effects."""
 
 from contextlib import ExitStack, suppress
 from typing import Any
@@ -11,7 +11,7 @@ PATIENCE_S = 30
 
 
 class Writer:
-    """A producer whose `reports` are offsets, or the names of errors."""
+    """A producer that collects each record's offset or error name in `reports`."""
 
     def __init__(self, config: dict[str, Any]) -> None:
         self.errors: list[str] = []
@@ -34,7 +34,7 @@ class Writer:
         return self.outcome()
 
     def reconnect(self) -> None:
-        """After a restart: a record sent before the client has noticed it would fail."""
+        """Wait until the client has reconnected after a restart, because earlier sends fail."""
 
         def is_answered() -> bool:
             with suppress(KafkaException):
@@ -51,7 +51,7 @@ class Writer:
 
 
 class Clients:
-    """Options are librdkafka's, with underscores for dots."""
+    """Creates librdkafka clients. Option names have underscores in place of dots."""
 
     def __init__(self, bootstrap: str, stack: ExitStack) -> None:
         self._stack = stack

@@ -1,4 +1,4 @@
-"""A user's project in a directory: the documented examples, its pytest runs, what they leave."""
+"""Simulates a user's project: writes the documented examples, runs pytest, and finds leftovers."""
 
 import os
 import re
@@ -25,19 +25,19 @@ CLIENTS = {
 
 
 def examples() -> dict[str, str]:
-    """The programs in the documentation, by the file name in their first line."""
+    """Return the example programs of the docs, keyed by the file name in their first line."""
     text = "".join(page.read_text() for page in sorted(ROOT.glob("docs/testing*.md")))
     return dict(re.findall(r"```(?:python|java)\n(?:#|//) (\S+)\n(.*?)```", text, re.DOTALL))
 
 
 def recipe(name: str) -> str:
-    """A file in the documentation that belongs into no project but its own."""
+    """Return a configuration file from the docs that is not written to every project."""
     text = (ROOT / "docs/testing.md").read_text()
     return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
 
 
 class Project:
-    """Has all examples. Its processes are known by their working directory."""
+    """A directory with all examples. Its processes are identified by their working directory."""
 
     def __init__(self, directory: Path, python: str = sys.executable) -> None:
         self.directory = directory
@@ -72,14 +72,14 @@ class Project:
     def run(self, *command: str, code: int = 0) -> str:
         with self.start(*command) as process:
             try:
-                said = process.communicate(timeout=300)[0]
+                output = process.communicate(timeout=300)[0]
             finally:
                 process.kill()
-        assert process.returncode == code, said
-        return said
+        assert process.returncode == code, output
+        return output
 
     def pytest(self, *words: str) -> list[str]:
-        """The command that runs pytest with no other plugin than ours and those in `words`."""
+        """Return a pytest command that loads only minikafka's plugin and those in `words`."""
         self.environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
         return [self.python, "-m", "pytest", "-q", "-p", "minikafka.testing.plugin", *words]
 

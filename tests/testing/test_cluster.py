@@ -1,3 +1,5 @@
+"""Starting and closing a `Cluster`, creating topics, and waiting for consumers."""
+
 import asyncio
 import os
 import socket
@@ -16,7 +18,7 @@ from minikafka.testing.cluster import AsyncCluster
 from minikafka.testing.faults import AsyncFaults, Faults
 
 
-async def test_versions_are_chosen_and_nothing_stays(launcher):
+async def test_version_options_apply_and_close_removes_everything(launcher):
     before = set(Path(launcher.call("directory")).iterdir())  # noqa: ASYNC240 -- a few names
     versions = {"features": {"transaction.version": 1}, "api_versions": {"Produce": 7}}
     async with Cluster(launcher=launcher, **versions) as cluster:
@@ -39,7 +41,7 @@ async def test_versions_are_chosen_and_nothing_stays(launcher):
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         ({"brokers": 0}, "from 1 to"),
         ({"config": {"num.partition": 2}}, "did you mean num.partitions"),
@@ -49,13 +51,13 @@ async def test_versions_are_chosen_and_nothing_stays(launcher):
         ({"api_versions": {"Fetch": 1}}, "version of Fetch"),
     ],
 )
-def test_wrong_options_are_explained(launcher, options, said):
-    with pytest.raises(ValueError, match=said):
+def test_invalid_options_raise_helpful_errors(launcher, options, message):
+    with pytest.raises(ValueError, match=message):
         Cluster(launcher=launcher, **options).start()
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux can hold it")
-def test_a_port_is_held_while_its_node_is_down(one, launcher):
+def test_port_stays_reserved_while_node_is_down(one, launcher):
     port = int(one.bootstrap.split(":")[1])
     with pytest.raises(ClusterError, match="cannot listen"):
         Cluster(port=port, launcher=launcher).start()
@@ -68,7 +70,7 @@ def test_every_method_has_an_async_form():
         assert {name for name in vars(plain) if name[0] != "_"} <= vars(awaited).keys()
 
 
-def test_only_an_unused_topic_is_replaced(one, clients):
+def test_create_topic_replaces_only_an_empty_topic(one, clients):
     one.create_topic("t")
     one.create_topic("t", 2)
     with one.faults.observe("Produce", topic="t") as produces:
@@ -78,7 +80,7 @@ def test_only_an_unused_topic_is_replaced(one, clients):
         one.create_topic("t", 2)
 
 
-def test_consumed_needs_every_record_but_no_marker(one, clients):
+def test_wait_until_consumed_ignores_transaction_markers(one, clients):
     one.create_topic("t")
     writer, consumer = clients.writer(transactional_id="tx"), clients.consumer()
     writer.send("t", b"a")
@@ -96,12 +98,12 @@ def test_consumed_needs_every_record_but_no_marker(one, clients):
     one.wait_until_consumed("g", timeout=0)
 
 
-async def test_a_wait_that_blocks_the_loop_says_so(one):
+async def test_timeout_message_mentions_blocked_event_loop(one):
     with pytest.raises(WaitTimeout, match="blocks the event loop"):
         one.wait_for_records("t", timeout=0)
 
 
-async def test_a_cancelled_wait_ends_its_thread(one):
+async def test_cancelled_wait_stops_its_worker_thread(one):
     def run():
         with pytest.raises(TimeoutError):  # `run` returns only when its worker threads have ended
             asyncio.run(asyncio.wait_for(one.aio.wait_for_records("t", timeout="1h"), 0.02))

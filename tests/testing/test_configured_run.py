@@ -1,4 +1,6 @@
-"""The run's cluster, and the kit beside a project's own names, in pytest runs of their own."""
+"""The run-wide cluster, and name clashes with a project's own fixtures, tested in pytest
+subprocesses.
+"""
 
 import socket
 import sys
@@ -24,7 +26,7 @@ def send(topic):
     with connect(Producer, os.environ["KAFKA_BOOTSTRAP_SERVERS"]) as producer:
         return producer.send(topic, b"x", key=b"k").offset
 
-def test_all_is_one_cluster(kafka, kafka_session, at_import):
+def test_fixtures_and_environment_share_one_cluster(kafka, kafka_session, at_import):
     assert kafka is kafka_session and kafka.bootstrap == at_import
     assert os.environ["BROKER_URL"] == f"kafka://{kafka.addresses[1]}"
     assert {name: len(each) for name, each in kafka.topics().items()} == {"orders": 3, "prices": 1}
@@ -72,7 +74,7 @@ def service(kafka_session):
 
 @pytest.mark.kafka(config={"num.partitions": 3})
 class TestMarked:
-    def test_is_told(self, service, kafka): pass
+    def test_fails_with_an_explanation(self, service, kafka): pass
     def test_has_one_cluster(self, service): pass
     def test_has_no_service(self, kafka, kafka_topic):
         assert len(kafka.topics()[kafka_topic]) == 3
@@ -111,7 +113,7 @@ class TestExtended:
     def test_three(self, kafka, kafka_cluster):
         assert len(kafka_cluster) == 3
 
-def test_asked_for_late(request):
+def test_fixture_requested_at_run_time(request):
     assert len(request.getfixturevalue("kafka_cluster").addresses) == 3
 
 @pytest.mark.kafka(brokers=1, confg={})
@@ -148,19 +150,19 @@ def project(tmp_path):
     return Project(tmp_path)
 
 
-def test_the_documented_options_give_one_cluster_to_all_tests(project):
+def test_documented_options_give_all_tests_one_cluster(project):
     project.write("pytest.ini", recipe("pytest.ini"))
     project.write("conftest.py", CONFTEST)
     project.environment["KAFKA_BOOTSTRAP_SERVERS"] = "overwritten"
-    said = project.run(*project.pytest(project.write("test_it.py", CONFIGURED)), code=1)
-    assert "1 failed, 7 passed" in said, said
-    events = said.partition("Kafka cluster events")[2]
+    output = project.run(*project.pytest(project.write("test_it.py", CONFIGURED)), code=1)
+    assert "1 failed, 7 passed" in output, output
+    events = output.partition("Kafka cluster events")[2]
     assert "later created" in events
     assert "earlier" not in events
     assert project.leftovers() == []
 
 
-def test_each_worker_has_its_own_and_the_fixed_port_is_shared(project):
+def test_xdist_workers_get_own_clusters_and_share_the_fixed_port(project):
     project.write("conftest.py", CONFTEST)
     with socket.socket() as held:  # as the kit holds its ports
         held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -170,44 +172,44 @@ def test_each_worker_has_its_own_and_the_fixed_port_is_shared(project):
         project.environment |= {"FIXED": str(port), "PYTEST_XDIST_WORKER": "gw7"}
         flags = (f"--minikafka-port={port}", "--minikafka-env=KAFKA_BOOTSTRAP_SERVERS")
         xdist = ("-p", "xdist.plugin", "-n2", "--dist=each")
-        said = project.run(*project.pytest(*xdist, *flags, project.write("test_it.py", WORKER)))
+        output = project.run(*project.pytest(*xdist, *flags, project.write("test_it.py", WORKER)))
     addresses = {path.read_text() for path in project.directory.glob("*.address")}
     assert len(addresses - {f"127.0.0.1:{port}"}) == 2
-    assert f"the workers shared the cluster on port {port}" in said
+    assert f"the workers shared the cluster on port {port}" in output
     assert project.leftovers() == []
 
 
-def test_a_marker_cannot_reach_the_wider_fixtures(project):
+def test_marker_does_not_apply_to_wider_scoped_fixtures(project):
     flag = "--minikafka-config=num.partitions=2"
-    said = project.run(*project.pytest(flag, project.write("test_it.py", WIDER)), code=1)
-    assert "1 failed, 4 passed, 1 error" in said, said
-    assert "service uses kafka_session, which is shared by the whole run" in said
-    assert "the kafka marker of TestMarked" in said
-    assert said.count("Two Kafka clusters") == 1
+    output = project.run(*project.pytest(flag, project.write("test_it.py", WIDER)), code=1)
+    assert "1 failed, 4 passed, 1 error" in output, output
+    assert "service uses kafka_session, which is shared by the whole run" in output
+    assert "the kafka marker of TestMarked" in output
+    assert output.count("Two Kafka clusters") == 1
 
 
-def test_a_project_may_have_its_own_of_our_names(project):
+def test_project_can_override_fixture_marker_and_flag_names(project):
     project.write("pytest.ini", "[pytest]\nmarkers = kafka: needs a broker")
     project.write("conftest.py", "def pytest_addoption(parser): parser.addoption('--kafka-port')")
-    said = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
-    assert "3 passed, 2 errors" in said, said
-    assert "needs a topic name, but your kafka_topic fixture returned {'name': 'orders'}" in said
-    assert "), not 'confg'" in said
+    output = project.run(*project.pytest(project.write("test_it.py", OWN_NAMES)), code=1)
+    assert "3 passed, 2 errors" in output, output
+    assert "needs a topic name, but your kafka_topic fixture returned {'name': 'orders'}" in output
+    assert "), not 'confg'" in output
 
 
-def test_a_cluster_that_cannot_start_ends_the_run_with_a_sentence(project, one):
+def test_startup_failure_aborts_the_run_with_a_usage_error(project, one):
     flag = f"--minikafka-port={one.bootstrap.partition(':')[2]}"
-    said = project.run(*project.pytest(flag), code=pytest.ExitCode.USAGE_ERROR)
-    assert said.startswith(f"ERROR: minikafka: cannot listen on {one.bootstrap}")
+    output = project.run(*project.pytest(flag), code=pytest.ExitCode.USAGE_ERROR)
+    assert output.startswith(f"ERROR: minikafka: cannot listen on {one.bootstrap}")
     assert project.leftovers() == []
 
 
-def test_a_missing_codec_is_not_waited_for(project):
+def test_missing_codec_fails_without_retrying(project):
     project.write("cramjam.py", "raise ImportError")
     assert "1 passed" in project.run(*project.pytest(project.write("test_it.py", NO_CODEC)))
 
 
-def test_the_recipe_for_an_older_python(project):
+def test_documented_conftest_for_older_python(project):
     project.write("conftest.py", recipe("conftest.py"))
     (project.directory / ".minikafka").symlink_to(sys.prefix)
     project.environment |= {"HOME": str(project.directory), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}

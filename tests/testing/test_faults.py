@@ -1,4 +1,4 @@
-"""Each fault is seen by librdkafka, and is gone when its block ends."""
+"""librdkafka observes the effect of each fault, and the effect disappears when the fault ends."""
 
 import socket
 import time
@@ -19,7 +19,7 @@ def texts(cluster, kind):
 
 @pytest.fixture
 def writer(one, clients):
-    """Has written offset 0 of topic t, and does not retry."""
+    """Provide a producer without retries that has written offset 0 of topic t."""
     one.create_topic("t")
     made = clients.writer(retries=0)
     assert made.send("t") == 0
@@ -27,7 +27,7 @@ def writer(one, clients):
 
 
 @pytest.mark.parametrize("how", ["kill", "stop"])
-def test_a_node_goes_down_and_comes_back_with_its_data(three, clients, how):
+def test_killed_or_stopped_node_restarts_with_its_data(three, clients, how):
     leader = three.leader(three.create_topic("t"))
     writer, pid = clients.writer(), three.pids[leader]
     assert writer.send("t") == 0
@@ -51,7 +51,7 @@ def test_all_nodes_may_be_down_at_once(three):
     assert sorted(three.topics()["t"][0].isr) == [1, 2, 3]
 
 
-def test_restart_also_brings_back_a_killed_node(one, writer):
+def test_restart_starts_a_killed_node(one, writer):
     one.faults.kill(1)
     wait_until(lambda: writer.client.poll(0.01) and writer.errors)
     one.faults.restart(1)
@@ -63,7 +63,7 @@ def test_restart_also_brings_back_a_killed_node(one, writer):
 
 
 @pytest.mark.parametrize("how", ["pause", "cut"])
-def test_overlapping_faults_hold_until_the_last_has_ended(one, writer, how):
+def test_overlapping_faults_last_until_both_end(one, writer, how):
     with getattr(one.faults, how)(1):
         with getattr(one.faults, how)(1):
             writer.post("t")
@@ -102,7 +102,7 @@ def test_a_cut_between_nodes_stops_replication_but_not_clients(three, clients):
     ],
     ids=["latency", "bandwidth", "disk", "response"],
 )
-def test_delays(one, writer, begin):
+def test_latency_faults_delay_requests(one, writer, begin):
     with begin(one.faults, 0.1):
         began = time.monotonic()
         assert writer.send("t", bytes(10_000)) == 1
@@ -112,7 +112,7 @@ def test_delays(one, writer, begin):
     assert writer.send("t", bytes(10_000)) == 2
 
 
-def test_more_than_a_window_is_held_and_arrives_whole(one, clients, writer):
+def test_data_beyond_the_relay_window_arrives_intact(one, clients, writer):
     values = [bytes([number]) * 900_000 for number in range(8)]
     with one.faults.slow(latency="1h"):
         for value in values:
@@ -124,7 +124,7 @@ def test_more_than_a_window_is_held_and_arrives_whole(one, clients, writer):
         assert [next_message(reader).value() for _ in range(9)][1:] == values
 
 
-def test_dropped_connections(one, writer):
+def test_drop_connections_closes_only_selected_clients(one, writer):
     with one.faults.delay_response("Produce", "1h"):
         writer.post("t")
         one.wait_for_records("t", 2)
@@ -135,14 +135,14 @@ def test_dropped_connections(one, writer):
     assert writer.send("t") == 2
 
 
-def test_a_full_disk_refuses_writes_and_serves_reads(one, clients, writer):
+def test_full_disk_rejects_writes_and_serves_reads(one, clients, writer):
     with one.faults.disk_full():
         assert writer.send("t") == "KAFKA_STORAGE_ERROR"
         assert next_message(clients.reader("t")).offset() == 0
     assert writer.send("t") == 1
 
 
-def test_a_failing_disk_ends_the_broker(one, writer):
+def test_disk_failure_makes_the_broker_exit(one, writer):
     with one.faults.disk_failure(1):
         assert writer.send("t") in ("KAFKA_STORAGE_ERROR", "_TRANSPORT")
         wait_until(lambda: any("Input/output error" in text for text in texts(one, "broker")))
@@ -161,7 +161,7 @@ def test_errors_are_counted_over_all_nodes(three, clients):
     assert "Produce of writer: INVALID_RECORD for t-1" in texts(three, "error")
 
 
-def test_an_error_for_one_partition_hits_a_waiting_fetch_and_spares_the_others(one, clients):
+def test_partition_error_affects_a_waiting_fetch_but_not_other_partitions(one, clients):
     one.create_topic("t", 2)
     writer, reader = clients.writer(), clients.reader("t", 2, fetch_wait_max_ms=300)
     writer.send("t", partition=1)
@@ -175,7 +175,7 @@ def test_an_error_for_one_partition_hits_a_waiting_fetch_and_spares_the_others(o
     assert (message.partition(), message.offset()) == (1, 1)
 
 
-def test_a_refused_part_of_a_commit_is_not_stored(one, clients):
+def test_rejected_partition_of_a_commit_is_not_stored(one, clients):
     one.create_topic("t", 2)
     offsets = [TopicPartition("t", index, 5) for index in range(2)]
     one.faults.error("OffsetCommit", "OFFSET_METADATA_TOO_LARGE", partition=0)
@@ -184,7 +184,7 @@ def test_a_refused_part_of_a_commit_is_not_stored(one, clients):
     assert one.group("g").committed == {("t", 1): 5}
 
 
-def test_an_error_in_the_metadata_of_one_topic(one, writer):
+def test_metadata_error_affects_only_the_selected_topic(one, writer):
     one.create_topic("u")
     with one.faults.error("Metadata", "TOPIC_AUTHORIZATION_FAILED", topic="u"):
         topics = writer.client.list_topics(timeout=PATIENCE_S).topics
@@ -192,7 +192,7 @@ def test_an_error_in_the_metadata_of_one_topic(one, writer):
     assert writer.client.list_topics(timeout=PATIENCE_S).topics["u"].error is None
 
 
-def test_a_response_that_never_comes(one, writer):
+def test_dropped_response_blocks_the_client_until_the_fault_ends(one, writer):
     with one.faults.drop_response("Produce"):
         writer.post("t")
         one.wait_for_records("t", 2)
@@ -202,7 +202,7 @@ def test_a_response_that_never_comes(one, writer):
 
 
 @pytest.mark.parametrize(("idempotent", "copies"), [(False, 2), (True, 1)])
-def test_a_lost_acknowledgement(one, clients, idempotent, copies):
+def test_lost_acknowledgement_duplicates_only_without_idempotence(one, clients, idempotent, copies):
     one.create_topic("t")
     one.faults.drop_response("Produce", disconnect=True, count=1)
     clients.writer(enable_idempotence=idempotent).send("t")
@@ -263,7 +263,7 @@ def test_a_fenced_producer_cannot_commit(one, clients):
 
 
 @pytest.mark.parametrize(
-    ("call", "said"),
+    ("call", "message"),
     [
         (lambda f: f.kill(0), r"no node 0; the nodes are \[1\]"),
         (lambda f: f.cut(peers="client"), "no node 'client'"),
@@ -290,7 +290,7 @@ def test_a_fenced_producer_cannot_commit(one, clients):
         (lambda f: f.fence_producer("nobody"), "no producer"),
     ],
 )
-def test_wrong_arguments_are_explained(one, call, said):
+def test_invalid_arguments_raise_helpful_errors(one, call, message):
     one.create_topic("t")
-    with pytest.raises((ValueError, TypeError), match=said):
+    with pytest.raises((ValueError, TypeError), match=message):
         call(one.faults)

@@ -1,3 +1,5 @@
+"""The HTTP API through which tests in other languages control a cluster."""
+
 import json
 import threading
 from contextlib import closing
@@ -29,7 +31,7 @@ def ask(one):
         thread.join()
 
 
-def test_waiting_for_a_queue(one, ask, clients):
+def test_wait_until_consumed_for_a_share_group(one, ask, clients):
     clients.writer().send(one.create_topic("t"))
     with connect(ShareConsumer, one.bootstrap, "t", group="g", start="earliest") as worker:
         (job,) = worker.next_batch()
@@ -61,7 +63,7 @@ def test_faults_time_and_snapshots(one, ask, clients):
     assert ask("POST /records", {"topic": "t"})[1][0]["value"] == {"text": "hi", "base64": "aGk="}
 
 
-def test_web_pages_are_refused(one, ask):
+def test_requests_from_web_pages_are_rejected(one, ask):
     for headers in (
         {"Origin": "https://site.example"},
         {"Origin": "null"},
@@ -72,7 +74,7 @@ def test_web_pages_are_refused(one, ask):
     assert 1 in one.pids
 
 
-def test_bad_requests_are_explained(one, ask):
+def test_bad_requests_get_a_status_and_a_message(one, ask):
     for status, *request in (
         (404, "POST /close"),
         (404, "POST /__init__"),

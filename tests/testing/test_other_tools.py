@@ -1,4 +1,6 @@
-"""The fixtures beside tools that patch the standard library, in pytest runs of their own."""
+"""The fixtures work with tools that patch the standard library. Each test runs a pytest
+subprocess.
+"""
 
 import pytest
 from testing.projects import Project
@@ -100,14 +102,14 @@ from use import use
 def test_fixtures(kafka, kafka_topic, kafka_producer, kafka_consumer):
     use(kafka, kafka_topic, kafka_producer, kafka_consumer)
 
-def test_greenlets_go_on_while_the_test_waits(kafka, kafka_topic, kafka_producer, kafka_consumer):
+def test_greenlets_run_while_the_test_waits(kafka, kafka_topic, kafka_producer, kafka_consumer):
     gevent.spawn_later(0.01, kafka_producer.send, kafka_topic, b"1")
     assert next(iter(kafka_consumer)).value == b"1"
     sending = [gevent.spawn(kafka_producer.send, kafka_topic, b"2") for _ in range(20)]
     waiting = [gevent.spawn(kafka.wait_for_records, kafka_topic, 21) for _ in range(3)]
     gevent.joinall(sending + waiting, raise_error=True)
 
-def test_a_loop_of_the_test_and_a_host_name(kafka):
+def test_own_event_loop_with_a_host_name(kafka):
     async def main():
         async with connect(Admin, kafka.bootstrap.replace("127.0.0.1", "localhost")) as admin:
             return await admin.list_topics()
@@ -164,17 +166,18 @@ def test_gevent(project, flags):
     assert project.leftovers() == []
 
 
-def test_a_failing_test_tells_of_its_wait_and_of_every_cluster_that_it_used(project):
+def test_failure_report_shows_the_timeout_and_events_of_every_used_cluster(project):
     flags = ("--minikafka-timeout=100ms", "--minikafka-log")
-    said = project.run(*project.pytest(*flags, project.write("test_it.py", FAILING)), code=1)
-    assert "3 failed, 1 passed" in said, said
+    output = project.run(*project.pytest(*flags, project.write("test_it.py", FAILING)), code=1)
+    assert "3 failed, 1 passed" in output, output
     # The summary repeats each error, in full where the variable CI is set.
-    reports = said.partition("short test summary info")[0]
+    reports = output.partition("short test summary info")[0]
     timed_out, in_a_block, never_closed = (
         part.partition("Kafka cluster events")[2] for part in reports.split("_ test_")[1:]
     )
     assert (
-        "WaitTimeout: timed out after 0.1 s: kafka_consumer received no record from topic1" in said
+        "WaitTimeout: timed out after 0.1 s: kafka_consumer received no record from topic1"
+        in output
     )
     assert "test_leaves_a_producer left the client 'global' open" in timed_out
     assert " log " in timed_out

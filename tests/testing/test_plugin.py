@@ -1,4 +1,4 @@
-"""The plugin, in pytest runs of their own."""
+"""The pytest plugin, tested in pytest subprocesses."""
 
 import os
 import signal
@@ -63,27 +63,27 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
     assert {*PLAIN, *CLIENTS, *ASYNC, "FailoverTest.java"} == examples().keys()
     files = (project.write("test_failing.py", FAILING), *PLAIN, *ASYNC, "test_aiokafka.py")
     command = project.pytest("-p", "pytest_asyncio.plugin", "--asyncio-mode=auto", *files)
-    said = project.run(*command, code=1)
-    assert "1 failed, 12 passed" in said, said
-    lines = said.partition("Kafka cluster events")[2].splitlines()[1:5]
+    output = project.run(*command, code=1)
+    assert "1 failed, 12 passed" in output, output
+    lines = output.partition("Kafka cluster events")[2].splitlines()[1:5]
     assert [" ".join(line.split()[1:]) for line in lines] == [
         "node 1 topic topic1 created, leaders [1]",
         "test fault NOT_ENOUGH_REPLICAS for Produce (count=2)",
         "node 1 error Produce of kafka_producer: NOT_ENOUGH_REPLICAS for topic1-0 (2 times)",
         "test fault kill node 1",
     ]
-    assert "test_has_a_new_broker_and_leaks left the client 'leak' open" in said
-    assert said.count("left the client") == 1, said
+    assert "test_has_a_new_broker_and_leaks left the client 'leak' open" in output
+    assert output.count("left the client") == 1, output
     assert project.leftovers() == []
 
 
-def test_only_a_test_that_asks_pays_or_fails_on_windows(project):
-    said = project.run(*project.pytest(project.write("test_it.py", ON_WINDOWS)), code=1)
-    assert "1 failed, 1 passed" in said, said
-    assert "\nminikafka's broker needs Linux or macOS; on Windows, use WSL.\n" in said
+def test_only_tests_with_a_fixture_import_the_kit_or_fail_on_windows(project):
+    output = project.run(*project.pytest(project.write("test_it.py", ON_WINDOWS)), code=1)
+    assert "1 failed, 1 passed" in output, output
+    assert "\nminikafka's broker needs Linux or macOS; on Windows, use WSL.\n" in output
 
 
-def test_the_broker_loads_during_the_import_of_the_first_file_that_asks_for_it(project):
+def test_fork_server_starts_with_the_first_file_that_uses_a_fixture(project):
     project.write("conftest.py", OWN_FIXTURE.format("kafka_producer"))
     cases = [
         ("kafka_producer", ""),
@@ -101,7 +101,7 @@ def test_the_broker_loads_during_the_import_of_the_first_file_that_asks_for_it(p
 
 
 @pytest.mark.parametrize("chosen", ["test_it", "test_other"])
-def test_only_the_test_that_is_chosen_decides_on_the_head_start(project, chosen):
+def test_only_selected_tests_start_the_fork_server_early(project, chosen):
     other = "def test_other(): assert not has_begun"
     source = HEAD_START.format(fixture="kafka", own_fixture=other, is_ours=True)
     file = project.write("test_it.py", source)
@@ -119,7 +119,7 @@ def test_nothing_is_left_after_sigkill(project):
 
 
 @pytest.mark.parametrize("command", ["broker --dev", "up --faults --brokers 1"])
-def test_a_temporary_broker_ends_with_its_parent(project, command):
+def test_temporary_broker_exits_with_its_parent(project, command):
     script = f"{project.python} -m minikafka {command} --port 0 2>/dev/null; true"
     abandoned = project.temporary / "minikafka-testing-abandoned"
     if "--faults" in command:

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 from confluent_kafka import AcknowledgeType
-from harness.waiting import wait_until
+from harness.waiting import eventually, wait_until
 from testing.foreign_clients import PATIENCE_S
 
 from minikafka.channel.connector import open_channel
@@ -31,23 +31,23 @@ def kafka(request):
 
 
 @pytest.fixture
-def hire(kafka):
-    """Opens workers of the group g that take one record at a time and renew no lock."""
+def open_worker(kafka):
+    """Provide a factory for consumers in group g that take single records and renew no locks."""
     kafka.create_topic("jobs")
     with ExitStack() as stack:
 
-        def hire(client_id="worker", **options):
+        def open_worker(client_id="worker", **options):
             usual = {"start": "earliest", "max_records": 1, "max_hold_ms": 0}
             options = usual | {"client_id": client_id, "fetch_max_wait_ms": 50} | options
             return stack.enter_context(
                 connect(ShareConsumer, kafka.bootstrap, "jobs", group="g", **options)
             )
 
-        yield hire
+        yield open_worker
         kafka.faults.end_all()
 
 
-everywhere = pytest.mark.parametrize("kafka", ["one", "three"], indirect=True)
+on_both_clusters = pytest.mark.parametrize("kafka", ["one", "three"], indirect=True)
 
 
 def put(kafka, *values):
@@ -70,11 +70,11 @@ def texts(kafka, kind):
     return [event.text for event in kafka.events() if event.kind == kind]
 
 
-def test_advance_ends_the_locks_that_have_run_out(kafka, hire):
+def test_advance_expires_record_locks(kafka, open_worker):
     with connect(Admin, kafka.bootstrap) as admin:
         admin.alter_configs(ResourceType.GROUP, "g", {"share.record.lock.duration.ms": 60_000})
     put(kafka, b"old", b"new")
-    first, second = hire("first"), hire("second")
+    first, second = open_worker("first"), open_worker("second")
     take(first)
     kafka.advance("40s")
     newer = take(second)
@@ -88,16 +88,16 @@ def test_advance_ends_the_locks_that_have_run_out(kafka, hire):
     kafka.wait_until_consumed("g")
 
 
-@everywhere
-def test_one_advance_costs_a_waiting_worker_one_delivery(kafka, hire):
+@on_both_clusters
+def test_one_advance_uses_up_only_one_delivery_attempt(kafka, open_worker):
     put(kafka, b"slow")
-    worker = hire(max_hold_ms=300_000, fetch_max_wait_ms=500)
+    worker = open_worker(max_hold_ms=300_000, fetch_max_wait_ms=500)
     record = take(worker)
 
     async def read_on():
         reading = asyncio.ensure_future(worker.next_batch(60_000))
         await kafka.aio.advance("1d")
-        await asyncio.to_thread(wait_until, lambda: record.delivery_count > 1)
+        await eventually(lambda: record.delivery_count > 1)
         reading.cancel()
 
     asyncio.run(read_on())
@@ -106,7 +106,7 @@ def test_one_advance_costs_a_waiting_worker_one_delivery(kafka, hire):
     kafka.wait_until_consumed("g")
 
 
-def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
+def test_reaching_the_delivery_limit_is_logged_as_an_event(one, clients):
     one.create_topic("jobs")
     put(one, b"too early")
     with connect(Admin, one.bootstrap) as admin:
@@ -134,8 +134,8 @@ def test_librdkafka_loses_a_record_at_the_limit_which_is_an_event(one, clients):
     assert "g is stable in generation 3; worker has jobs-0" in texts(one, "group")
 
 
-def test_a_worker_times_out_only_when_named_and_its_group_stays(kafka, hire):
-    worker = hire()
+def test_share_member_times_out_only_if_silent_and_the_group_remains(kafka, open_worker):
+    worker = open_worker()
     worker.read_timeout = 0
     with pytest.raises(WaitTimeout, match="worker received no record from jobs in the share group"):
         take(worker)
@@ -149,11 +149,11 @@ def test_a_worker_times_out_only_when_named_and_its_group_stays(kafka, hire):
     wait_until(lambda: kafka.group("g").members)
 
 
-@everywhere
+@on_both_clusters
 @pytest.mark.parametrize("log_changes", [False, True])
-def test_a_snapshot_has_what_is_finished_and_how_often_the_rest_came(kafka, hire, log_changes):
+def test_snapshot_saves_acknowledgements_and_delivery_counts(kafka, open_worker, log_changes):
     put(kafka, b"a", b"b", b"c", b"d")
-    worker = hire()
+    worker = open_worker()
     finish(worker)
     released, accepted = take(worker), take(worker)
     worker.release(released)
@@ -167,21 +167,21 @@ def test_a_snapshot_has_what_is_finished_and_how_often_the_rest_came(kafka, hire
     assert kafka.restore(snapshot) == ["worker"]
     worker.close()
     assert kafka.group("g").committed == {JOBS: 1}
-    worker = hire(start=None)
+    worker = open_worker(start=None)
     assert [finish(worker), finish(worker)] == [(b"b", 2), (b"d", 1)]
     kafka.wait_until_consumed("g")
     worker.close()
     kafka.restore(snapshot)
     with connect(Admin, kafka.bootstrap) as admin:
         admin.alter_share_group_offsets("g", {TopicPartition(*JOBS): 3})
-    assert finish(hire(start=None)) == (b"d", 1)
+    assert finish(open_worker(start=None)) == (b"d", 1)
 
 
-def test_going_back_forgets_a_queue_whose_topic_stays(kafka, hire):
+def test_restore_deletes_a_share_group_whose_topic_is_unchanged(kafka, open_worker):
     put(kafka, b"a", b"b")
     snapshot = kafka.snapshot()
     for _ in range(2):
-        worker = hire()
+        worker = open_worker()
         assert (finish(worker), take(worker).delivery_count) == ((b"a", 1), 1)
         with kafka.faults.cut(client="worker"):
             worker.close(0)
@@ -192,9 +192,9 @@ def test_going_back_forgets_a_queue_whose_topic_stays(kafka, hire):
     assert configs["share.auto.offset.reset"].value == "latest"
 
 
-@everywhere
-def test_a_worker_that_is_kept_goes_on_where_the_reset_has_left_the_log(kafka, hire):
-    worker = hire()
+@on_both_clusters
+def test_kept_share_consumer_continues_at_the_end_of_the_restored_log(kafka, open_worker):
+    worker = open_worker()
     for value in (b"first test", b"second test", b"third test"):
         put(kafka, value, b"left over")
         assert finish(worker) == (value, 1)
@@ -202,9 +202,9 @@ def test_a_worker_that_is_kept_goes_on_where_the_reset_has_left_the_log(kafka, h
         assert (len(kafka.group("g").members), kafka.records("jobs")) == (1, [])
 
 
-def test_going_back_ends_the_locks_of_a_worker_that_is_kept(kafka, hire):
+def test_restore_releases_the_locks_of_a_kept_share_consumer(kafka, open_worker):
     put(kafka, b"a")
-    worker = hire()
+    worker = open_worker()
     take(worker)
     snapshot = kafka.snapshot()
     for _ in range(3):
@@ -212,9 +212,9 @@ def test_going_back_ends_the_locks_of_a_worker_that_is_kept(kafka, hire):
         assert take(worker).delivery_count == 1
 
 
-def test_errors_concern_partitions_and_leave_the_session_whole(kafka, hire):
+def test_injected_errors_apply_to_partitions_and_keep_the_share_session(kafka, open_worker):
     put(kafka, b"a")
-    worker = hire(max_hold_ms=300_000)
+    worker = open_worker(max_hold_ms=300_000)
     record = take(worker)
     with kafka.faults.error("ShareFetch", "NOT_LEADER_OR_FOLLOWER") as refused:
         put(kafka, b"b")
@@ -239,7 +239,7 @@ def test_errors_concern_partitions_and_leave_the_session_whole(kafka, hire):
     }
 
 
-def test_a_broker_without_queues(launcher):
+def test_share_consumer_fails_if_share_fetch_is_not_advertised(launcher):
     with (
         Cluster(launcher=launcher, api_versions={"ShareFetch": None}) as kafka,
         pytest.raises(BrokerError, match="share groups came with Kafka"),
@@ -248,7 +248,7 @@ def test_a_broker_without_queues(launcher):
         pytest.fail("it has started")
 
 
-async def test_the_rights_of_a_worker(launcher):
+async def test_documented_acls_suffice_for_a_share_consumer(launcher):
     rights = ["read topic jobs", "read,DescribeConfigs,AlterConfigs group g"]
     security = {"kind": "plain", "tls": False, "rights": {"worker": rights}}
     async with Cluster(launcher=launcher, security=security, topics=["jobs"]) as kafka:
@@ -261,8 +261,8 @@ async def test_the_rights_of_a_worker(launcher):
         assert texts(kafka, "error") == []
 
 
-@everywhere
-async def test_a_streams_group(kafka):
+@on_both_clusters
+async def test_streams_group_supports_inspection_advance_and_reset(kafka):
     reads = streams.Subtopology(
         subtopology_id="0",
         source_topics=["words"],
@@ -288,10 +288,8 @@ async def test_a_streams_group(kafka):
             channel.close()
 
     async def get_tasks():
-        async with asyncio.timeout(PATIENCE_S):
-            while True:
-                if (answer := await ask(join)).active_tasks:
-                    return answer.member_epoch
+        response = await eventually(lambda: ask(join), lambda response: response.active_tasks)
+        return response.member_epoch
 
     await ask(join)
     assert texts(kafka, "group") == ["app is not ready: Source topics words are missing."]
@@ -309,7 +307,7 @@ async def test_a_streams_group(kafka):
     assert (await ask(beat)).error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_settings_for_one_broker_that_predate_queues(launcher):
+def test_warning_if_share_state_topic_needs_more_brokers(launcher):
     config = {"share.coordinator.state.topic.replication.factor": 3}
     with (
         Cluster(launcher=launcher, config=config, topics=["jobs"]) as kafka,

@@ -1,4 +1,4 @@
-"""What is asked of a cluster: by pytest's options, and by the arguments of `Cluster`."""
+"""Configuring a cluster through pytest's options and through the arguments of `Cluster`."""
 
 import asyncio
 
@@ -19,7 +19,7 @@ def advertised(cluster):
 
 
 def first_advertised(cluster):
-    """What this cluster says itself: a client would go on to ask the address that it is told."""
+    """Return the advertised addresses from one Metadata request, without connecting to them."""
 
     async def ask():
         host, _, port = cluster.bootstrap.rpartition(":")
@@ -32,7 +32,7 @@ def first_advertised(cluster):
     return {each.node_id: f"{each.host}:{each.port}" for each in asyncio.run(ask()).brokers}
 
 
-def test_lines_become_arguments_and_the_later_one_wins():
+def test_option_lines_are_parsed_and_later_lines_override():
     run = parse_run_options(
         {
             "brokers": ["2", "3"],
@@ -60,7 +60,7 @@ def test_lines_become_arguments_and_the_later_one_wins():
 
 
 @pytest.mark.parametrize(
-    ("name", "line", "said"),
+    ("name", "line", "message"),
     [
         ("port", "-1", "not a number"),
         ("config", "num.partitions", "form KEY=VALUE"),
@@ -71,13 +71,13 @@ def test_lines_become_arguments_and_the_later_one_wins():
         ("env", "A={address}", "unknown placeholder {address}"),
     ],
 )
-def test_a_wrong_line_is_explained(name, line, said):
-    with pytest.raises(ValueError, match=f"minikafka_{name}: .*{said}"):
+def test_invalid_option_line_raises_a_helpful_error(name, line, message):
+    with pytest.raises(ValueError, match=f"minikafka_{name}: .*{message}"):
         parse_run_options({name: [line]})
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         ({"first_node_id": -1}, "from 0 to"),
         ({"first_node_id": 0, "config": {"node.id": 1}}, "ids 0 and 1"),
@@ -90,12 +90,12 @@ def test_a_wrong_line_is_explained(name, line, said):
         ({"topics": {"t": {"replication_factor": 2}}}, "[Rr]eplication factor"),
     ],
 )
-def test_wrong_arguments_are_explained(launcher, arguments, said):
-    with pytest.raises(ValueError, match=said):
+def test_invalid_arguments_raise_helpful_errors(launcher, arguments, message):
+    with pytest.raises(ValueError, match=message):
         Cluster(launcher=launcher, **arguments).start()
 
 
-def test_nodes_from_0_with_racks_and_topics_that_outlast_a_reset(launcher):
+def test_first_node_id_racks_and_initial_topics_survive_a_reset(launcher):
     racks = {node: {"broker.rack": rack} for node, rack in enumerate("aab")}
     topics = {"t": {"partitions": 6, "replication_factor": 2}}
     arguments = {"first_node_id": 0, "advertised_host": "localhost", "broker_config": racks}
@@ -111,7 +111,7 @@ def test_nodes_from_0_with_racks_and_topics_that_outlast_a_reset(launcher):
         assert [2 in each.replicas for each in cluster.topics()["t"]] == [True] * 6
 
 
-def test_the_settings_of_a_container_and_the_address_of_a_proxy(launcher, one):
+def test_node_id_and_advertised_listeners_can_be_set_in_config(launcher, one):
     config = {"node.id": 0, "advertised.listeners": f"PLAINTEXT://{one.bootstrap}"}
     with Cluster(config=config, launcher=launcher) as cluster:
         assert first_advertised(cluster) == {0: one.bootstrap}

@@ -1,4 +1,4 @@
-"""Clusters with `security`: each kind with every Python client, and its faults."""
+"""Clusters with `security`: every kind with every Python client, and the security faults."""
 
 import json
 import stat
@@ -64,7 +64,7 @@ def texts(cluster, kind):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-async def test_every_client_gets_in_and_has_the_rights_of_its_user(launcher, kind):
+async def test_every_client_authenticates_and_gets_its_users_permissions(launcher, kind):
     from kafka import KafkaProducer  # its import warns
 
     async with secured(launcher, kind) as cluster:
@@ -87,7 +87,7 @@ async def test_every_client_gets_in_and_has_the_rights_of_its_user(launcher, kin
 
 
 @pytest.mark.parametrize("kind", ["plain", "scram"])
-def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
+def test_changed_password_applies_until_the_fault_ends(launcher, kind):
     with secured(launcher, kind, tls=False) as cluster:
         first = cluster.faults.change_password("alice", "first")
         cluster.faults.change_password("alice", "second")
@@ -102,7 +102,9 @@ def test_a_changed_password_counts_until_its_fault_ends(launcher, kind):
 
 
 @pytest.mark.parametrize(("rights", "is_created"), [("write", False), ("write,create", True)])
-async def test_a_spared_producer_needs_the_right_to_create(launcher, rights, is_created):
+async def test_spared_producer_recreates_a_topic_only_with_create_permission(
+    launcher, rights, is_created
+):
     security = {"kind": "plain", "tls": False, "rights": {"alice": f"{rights} topic t"}}
     async with Cluster(launcher=launcher, security=security) as cluster:
         host, port = cluster.bootstrap.split(":")
@@ -115,7 +117,7 @@ async def test_a_spared_producer_needs_the_right_to_create(launcher, rights, is_
         assert ("t" in await cluster.aio.topics()) == is_created
 
 
-async def test_a_snapshot_has_the_delegation_tokens(launcher):
+async def test_snapshot_includes_delegation_tokens(launcher):
     async def ask(request, response):
         host, port = cluster.bootstrap.split(":")
         with closing(await open_channel(host, int(port), client_id="t", timeout_s=30)) as channel:
@@ -137,7 +139,7 @@ async def test_a_snapshot_has_the_delegation_tokens(launcher):
         assert await token_ids() == [token.token_id]
 
 
-def test_rights_and_the_other_faults_on_three_nodes(launcher):
+def test_revoke_and_other_faults_on_a_secured_three_node_cluster(launcher):
     with secured(launcher, "mtls", 3) as cluster:
         with cluster.faults.revoke("alice", "write topic orders"):
             with pytest.raises(AuthorizationError):
@@ -171,7 +173,7 @@ def test_the_brokers_certificate_expires(launcher):
             cluster.faults.change_password("admin")
 
 
-def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
+def test_tokens_expire_with_the_fault_but_not_with_advance(launcher):
     with secured(launcher, "oauthbearer", tls=False) as cluster:
         with cluster.faults.expire_tokens(), pytest.raises(AuthenticationError):
             send(cluster)
@@ -181,7 +183,7 @@ def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
 
 
 @pytest.mark.parametrize(
-    ("security", "said"),
+    ("security", "message"),
     [
         ("kerberos", "one of tls, mtls"),
         ({"kind": "plain", "user": "a"}, "unknown key 'user'"),
@@ -193,8 +195,8 @@ def test_tokens_expire_by_their_fault_and_not_by_an_advance(launcher):
         ({"kind": "plain", "rights": {"a": ["eat topic t"]}}, "'eat' in a permission"),
     ],
 )
-def test_wrong_options_are_explained(security, said):
-    with pytest.raises(ValueError, match=said):
+def test_invalid_options_raise_helpful_errors(security, message):
+    with pytest.raises(ValueError, match=message):
         Cluster(security=security)
 
 
@@ -207,7 +209,7 @@ def test_the_flag_and_the_marker_secure_the_fixtures(tmp_path):
     assert "2 passed" in project.run(*command)
 
 
-def test_up_writes_the_settings_of_its_users(tmp_path):
+def test_up_command_writes_client_properties_for_each_user(tmp_path):
     project = Project(tmp_path)
     words = ("up", "--brokers=1", "--port=0", "--security=plain", "--user=bob=ü\\")
     with project.start(project.python, "-m", "minikafka", *words, "--right=bob:all cluster") as up:

@@ -1,3 +1,5 @@
+"""Snapshots, `restore` and `reset`, including their effect on clients that stay alive."""
+
 import asyncio
 
 import pytest
@@ -29,7 +31,7 @@ def alter(admin, kind, name, key, value):
     admin.incremental_alter_configs([resource])[resource].result()
 
 
-def test_reset_empties_and_names_who_was_connected(one, clients):
+def test_reset_clears_state_and_returns_connected_clients(one, clients):
     one.create_topic("t")
     epoch = one.topics()["t"][0].leader_epoch
     clients.writer(transactional_id="tx", allow_auto_create_topics=False).send("t")
@@ -54,7 +56,7 @@ def test_reset_empties_and_names_who_was_connected(one, clients):
     assert clients.writer().send("t") == 0
 
 
-def test_restore_goes_back_on_every_replica_and_producers_go_on(three, clients):
+def test_restore_applies_to_every_replica_and_producers_continue(three, clients):
     three.create_topic("t", config={"retention.bytes": 1 << 30})
     three.create_topic("deleted", 2)
     writer, aborter = clients.writer(enable_idempotence=True), clients.writer(transactional_id="tx")
@@ -89,7 +91,7 @@ def test_restore_goes_back_on_every_replica_and_producers_go_on(three, clients):
     ("group", "keep", "start"),
     [(None, (), "latest"), ("g", "service", "latest"), ("g", (), "earliest")],
 )
-async def test_an_aiokafka_consumer_that_lives_on_misses_nothing(one, group, keep, start):
+async def test_aiokafka_consumer_misses_no_records_after_a_reset(one, group, keep, start):
     one.create_topic("t")
     options = {"bootstrap_servers": one.bootstrap, "retry_backoff_ms": 10}
     consumer = AIOKafkaConsumer(
@@ -123,7 +125,7 @@ async def test_an_aiokafka_consumer_that_lives_on_misses_nothing(one, group, kee
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_librdkafka_member_that_is_kept_goes_on_without_a_rebalance(one, clients, protocol):
+def test_kept_librdkafka_member_continues_without_a_rebalance(one, clients, protocol):
     one.create_topic("t")
     writer, consumer = clients.writer(), clients.consumer(group_protocol=protocol)
     consumer.subscribe(["t"])
@@ -164,14 +166,14 @@ def test_a_restore_ends_faults_and_does_not_wait_for_replicas(three, clients):
     three.assert_values("t", ["saved"])
 
 
-def test_snapshots_need_a_whole_cluster_and_belong_to_it(one, three):
+def test_snapshot_requires_healthy_nodes_and_the_same_cluster(one, three):
     with pytest.raises(ValueError, match="another cluster"):
         three.restore(one.snapshot())
     with one.faults.pause(1), pytest.raises(ClusterError, match="end the faults"):
         one.snapshot()
 
 
-def test_a_reset_forgets_what_was_used_of_quotas(one):
+def test_reset_clears_quota_usage(one):
     def limit(admin):
         limits = {"producer_byte_rate": 1000, "controller_mutation_rate": 1}
         admin.alter_client_quotas({"client-id": "thrifty"}, limits)

@@ -1,4 +1,4 @@
-"""How long the commands' questions wait, and how many they ask; the kit's faults show both."""
+"""Uses the test kit's faults to check how long CLI surveys wait and how many requests they send."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -17,7 +17,7 @@ async def hasty_survey(bootstrap: str) -> AsyncIterator[Survey]:
         yield Survey(admin, 0.05, RollCall(lambda: Admin(bootstrap), 0.05))
 
 
-async def test_a_cluster_that_is_merely_slow_is_waited_for() -> None:
+async def test_survey_waits_for_a_slow_cluster() -> None:
     with Cluster(brokers=1) as cluster:
         async with hasty_survey(cluster.bootstrap) as survey:
             await survey.admin.create_topic(NewTopic("orders", 1))
@@ -28,7 +28,7 @@ async def test_a_cluster_that_is_merely_slow_is_waited_for() -> None:
             assert (lag.partitions[0].lag, survey.gaps) == (0, [])
 
 
-async def test_a_broker_that_is_silent_while_another_answers_is_not() -> None:
+async def test_survey_skips_an_unresponsive_broker_if_another_responds() -> None:
     with Cluster(brokers=2) as cluster:
         async with Admin(cluster.bootstrap) as admin:
             first, second = sorted((await admin.describe_cluster()).nodes)
@@ -42,7 +42,7 @@ async def test_a_broker_that_is_silent_while_another_answers_is_not() -> None:
     assert survey.silent_brokers == {2}
 
 
-async def test_groups_without_members_are_asked_together() -> None:
+async def test_offsets_of_empty_groups_are_fetched_in_one_request() -> None:
     with Cluster(brokers=1) as cluster:
         async with Admin(cluster.bootstrap) as admin:
             await admin.create_topic(NewTopic("orders", 1))

@@ -1,3 +1,5 @@
+"""`Cluster.advance` triggers retention, compaction and timeouts."""
+
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from harness.waiting import wait_until
@@ -7,7 +9,7 @@ from minikafka.testing import connect
 from minikafka_client import Consumer
 
 
-def test_retention_takes_records_when_their_time_is_over(three, clients):
+def test_retention_deletes_records_exactly_when_they_expire(three, clients):
     three.create_topic("t")
     clients.writer().send("t")
     three.advance("6d23h59m")
@@ -17,7 +19,7 @@ def test_retention_takes_records_when_their_time_is_over(three, clients):
 
 
 @pytest.mark.parametrize("policy", ["delete", "compact,delete"])
-def test_records_written_after_an_advance_are_new_and_unchanged(one, clients, policy):
+def test_records_written_after_an_advance_age_from_then_and_keep_timestamps(one, clients, policy):
     one.create_topic("t", config={"cleanup.policy": policy, "segment.ms": 3_600_000})
     one.advance("30d")
     clients.writer().send("t", key=b"k", timestamp=1234)
@@ -28,7 +30,7 @@ def test_records_written_after_an_advance_are_new_and_unchanged(one, clients, po
     assert one.records("t") == []
 
 
-def test_compaction_and_the_end_of_tombstones(one, clients):
+def test_advance_compacts_and_removes_tombstones(one, clients):
     one.create_topic("t", config={"cleanup.policy": "compact"})
     writer = clients.writer()
     for key, value in ((b"a", b"1"), (b"b", b"2"), (b"a", b"3"), (b"b", None)):
@@ -43,7 +45,7 @@ def test_compaction_and_the_end_of_tombstones(one, clients):
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_member_times_out_only_when_named_and_then_its_offsets_expire(one, clients, protocol):
+def test_member_times_out_only_if_silent_and_then_its_offsets_expire(one, clients, protocol):
     one.create_topic("t")
     clients.writer().send("t")
     consumer = clients.consumer(group_protocol=protocol)
@@ -68,7 +70,7 @@ def test_a_member_that_has_disconnected_times_out(one):
     assert one.group("g").members == []
 
 
-def test_a_transaction_times_out_only_when_named(one, clients):
+def test_transaction_times_out_only_if_silent(one, clients):
     one.create_topic("t", config={"retention.ms": -1})
     writer = clients.writer(transactional_id="tx")
     writer.send("t", b"kept")
@@ -84,7 +86,7 @@ def test_a_transaction_times_out_only_when_named(one, clients):
     one.assert_values("t", ["kept"])
 
 
-def test_a_reset_takes_the_clock_back(one, clients):
+def test_reset_restores_the_clock(one, clients):
     def stamp():
         one.create_topic("t", config={"message.timestamp.type": "LogAppendTime"})
         clients.writer(allow_auto_create_topics=False).send("t")
@@ -96,7 +98,7 @@ def test_a_reset_takes_the_clock_back(one, clients):
     assert round((ahead - stamp()) / 86_400_000) == 10
 
 
-def test_wrong_arguments_are_explained(one):
+def test_invalid_arguments_raise_helpful_errors(one):
     for duration in ("7 days", "7", -1, float("inf"), None):
         with pytest.raises(ValueError, match="not a duration"):
             one.advance(duration)

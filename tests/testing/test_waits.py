@@ -1,4 +1,4 @@
-"""No wait is endless or silent, and the events say what the brokers have said."""
+"""Every wait has a timeout with a useful message, and the events include the brokers' log lines."""
 
 import gc
 import os
@@ -43,25 +43,25 @@ def ask_in_version(cluster, key, version):
 
 
 @pytest.mark.parametrize("read", READS)
-def test_a_read_says_what_it_waited_for_and_the_consumer_goes_on(one, clients, read):
+def test_read_timeout_describes_the_consumer_and_leaves_it_usable(one, clients, read):
     one.create_topic("t")
     writer = clients.writer()
     writer.send("t", b"first")
     with connect(Consumer, one.bootstrap, "t", group="g", start="earliest") as consumer:
         assert next(iter(consumer)).value == b"first"
         consumer.read_timeout = "50ms"
-        said = (
+        message = (
             "after 0.05 s: minikafka-consumer received no record from t in the group g; t-0 has "
             "no new records"
         )
-        with pytest.raises(WaitTimeout, match=said):
+        with pytest.raises(WaitTimeout, match=message):
             READS[read](consumer)
         consumer.read_timeout = None
         writer.send("t", b"second")
         assert next(iter(consumer)).value == b"second"
 
 
-async def test_an_async_read_has_the_deadline_unless_it_has_its_own(one):
+async def test_async_read_uses_read_timeout_unless_timeout_ms_is_given(one):
     async with connect(Consumer, one.bootstrap, pattern="none.*", group="g") as consumer:
         consumer.read_timeout = 0
         with pytest.raises(WaitTimeout, match=r"from none\.\* .* it has no assigned partitions"):
@@ -99,12 +99,12 @@ def test_a_hook_may_call_its_own_client(one, clients):
         (BlockingAdmin, Admin),
     ],
 )
-def test_the_types_have_all_that_the_clients_have(typed, client):
+def test_blocking_types_declare_all_public_client_members(typed, client):
     declared = {*vars(typed), *typed.__annotations__} - {"read_timeout"}
     assert {name for name in declared if name[0] != "_"} == {n for n in dir(client) if n[0] != "_"}
 
 
-def test_nothing_was_sent(one, clients):
+def test_assertions_on_an_empty_topic(one, clients):
     one.assert_values("t", [])
     one.assert_no_records("t", during=0)
     assert one.topics() == {}
@@ -116,16 +116,16 @@ def test_nothing_was_sent(one, clients):
         one.assert_values("t", [])
 
 
-def test_a_closed_connection_is_explained(one):
+def test_event_gives_the_reason_for_a_closed_connection(one):
     ask_in_version(one, 2, 0)
-    (said,) = texts(one, "connection")
-    assert said.startswith("old at 127.0.0.1:")
-    assert "LIST_OFFSETS version 0 is not served: ListOffsets has versions 1 to " in said
-    assert said.endswith("Kafka 4 has dropped the older ones")
+    (message,) = texts(one, "connection")
+    assert message.startswith("old at 127.0.0.1:")
+    assert "LIST_OFFSETS version 0 is not served: ListOffsets has versions 1 to " in message
+    assert message.endswith("Kafka 4 has dropped the older ones")
     assert texts(one, "log") == []
 
 
-def test_the_log_of_the_start_and_its_level(launcher):
+def test_events_include_startup_log_at_the_configured_level(launcher):
     config = {"minikafka.log.level": "INFO", "metric.reporters": "x"}
     config["connections.max.idle.ms"] = 200
     with Cluster(launcher=launcher, config=config) as cluster:
@@ -150,7 +150,7 @@ def test_a_started_cluster_runs_until_it_is_closed(launcher):
 
 
 @pytest.mark.parametrize("options", [{"retries": 0}, {"acks": 0}, {"enable_idempotence": True}])
-def test_a_spared_producer_brings_back_only_what_it_writes_to(one, clients, options):
+def test_spared_producer_recreates_only_topics_that_it_writes_to(one, clients, options):
     writer = clients.writer(**options)
     for topic in ("t", "other"):
         writer.send(one.create_topic(topic), b"before")
@@ -175,20 +175,20 @@ def test_a_spared_producer_begins_its_next_transaction(one, clients):
         writer.client.begin_transaction()
 
 
-def test_a_client_that_brings_its_topic_back_is_named(one, clients):
+def test_event_names_the_client_that_recreates_a_topic(one, clients):
     consumer = clients.consumer(allow_auto_create_topics=True)
     consumer.subscribe([one.create_topic("t")])
     wait_until(lambda: consumer.poll(0) is None and consumer.assignment())
     assert one.reset(spare_producers=True) == ["reader"]
     wait_until(lambda: "t" in one.topics())
-    said = (
+    message = (
         "reader recreated the topic t by requesting its metadata; a client with this id was left "
         "open before a reset"
     )
-    assert said in texts(one, "state")
+    assert message in texts(one, "state")
 
 
-def test_old_timestamps_survive_the_checks_that_come_by_themselves(launcher):
+def test_periodic_retention_keeps_backdated_records(launcher):
     with Cluster(launcher=launcher, config={"log.initial.task.delay.ms": 500}) as cluster:
         with connect(Producer, cluster.bootstrap) as producer:
             producer.send(cluster.create_topic("old"), b"1", timestamp_ms=1000)

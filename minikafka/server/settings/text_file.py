@@ -41,15 +41,13 @@ def decode_text(content: bytes) -> str:
     except UnicodeDecodeError as error:
         if encoding != "utf-8" or mark:
             raise TextFileError(
-                f"starts as {encoding.upper()} but is invalid at byte {len(mark) + error.start}: "
+                f"starts as {encoding.upper()} but is damaged at byte {len(mark) + error.start}: "
                 "save it as UTF-8"
             ) from None
         text = content.decode("latin-1")
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
-        raise TextFileError(
-            f"is not a text file (line {line} contains a NUL byte): save it as UTF-8"
-        )
+        raise TextFileError(f"is not a text file (line {line} holds a NUL byte): save it as UTF-8")
     # DOS editors end a file with Ctrl-Z.
     return text.removesuffix("\x1a")
 

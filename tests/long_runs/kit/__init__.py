@@ -1,1 +1,1 @@
-"""Long runs of the test kit: `installations` of its wheel, and many `parallel_runs` of pytest."""
+"""Long-running checks of the test kit: fresh `installations` and many `parallel_runs` of pytest."""

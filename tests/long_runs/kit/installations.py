@@ -1,4 +1,4 @@
-"""The documented examples in empty projects, with the built wheel and only what each one needs.
+"""Runs the documented examples in fresh environments with the wheel and minimal dependencies.
 
 PYTHONPATH=tests python -m long_runs.kit.installations [PYTHON ...]
 """

@@ -1,4 +1,4 @@
-"""Many pytest runs with eight xdist workers: no port clash, and nothing left, also after SIGKILL.
+"""Repeats pytest with eight xdist workers to find port clashes and leftovers, even after SIGKILL.
 
 PYTHONPATH=tests python -m long_runs.kit.parallel_runs [RUNS]
 """
@@ -31,7 +31,7 @@ def test_has_a_broker_of_its_own(kafka, worker_id):
 
 
 def run_once(project: Project, number: int) -> str:
-    """Of ten runs, three are killed: pytest alone, with its workers, and while brokers start."""
+    """Run pytest once. Three runs in ten are killed: pytest only, with its workers, or early."""
     ending = {3: "pytest killed", 6: "all killed", 9: "killed early"}.get(number % 10, "passed")
     go = project.directory / "go"
     command = project.pytest("-p", "xdist.plugin", f"-n{WORKERS}", "--dist=each", "test_it.py")
@@ -45,8 +45,8 @@ def run_once(project: Project, number: int) -> str:
                 (os.kill if ending == "pytest killed" else os.killpg)(run.pid, signal.SIGKILL)
         finally:
             go.touch()
-        said = run.communicate()[0]
-    assert ending != "passed" or f"{WORKERS} passed" in said, said
+        output = run.communicate()[0]
+    assert ending != "passed" or f"{WORKERS} passed" in output, output
     wait_until(lambda: not project.leftovers())
     for path in (go, *project.directory.glob("*.ready")):
         path.unlink()

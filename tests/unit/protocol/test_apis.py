@@ -1,4 +1,4 @@
-"""The api tables."""
+"""The tables of API keys, versions and header versions."""
 
 import subprocess
 import sys
@@ -21,13 +21,13 @@ from minikafka.protocol.apis import (
 from minikafka.protocol.messages.fetch import FetchRequest, FetchResponse
 
 
-def test_keys() -> None:
+def test_api_keys_are_contiguous_except_for_removed_ones() -> None:
     assert [key.value for key in ApiKey] == [*range(4), *range(8, 93)]
     with pytest.raises(ValueError, match="4"):
         ApiKey(4)
 
 
-def test_versions() -> None:
+def test_valid_and_flexible_versions() -> None:
     assert valid_versions(ApiKey.FETCH) == (4, 18)
     assert valid_versions(1) == (4, 18)
     assert first_flexible(ApiKey.FETCH) == 12
@@ -62,7 +62,7 @@ def test_advertised_ranges_are_served_ranges() -> None:
     assert telemetry == set(ApiKey) - set(ADVERTISED_BROKER) - set(ADVERTISED_CONTROLLER)
 
 
-def test_classes() -> None:
+def test_request_and_response_class_lookup() -> None:
     assert request_class(ApiKey.FETCH) is FetchRequest
     assert response_class(1) is FetchResponse
 

@@ -1,4 +1,6 @@
-"""Edges of the codecs that Kafka's vectors do not show: errors, parts, unknown tags, bounds."""
+"""Codec edge cases that Kafka's test vectors do not cover: errors, parts, unknown tags
+and limits.
+"""
 
 import tracemalloc
 from uuid import UUID
@@ -40,7 +42,7 @@ TOPIC_ID = UUID(int=1 << 100 | 7)
 
 
 class Region:
-    """Stands for a part of a file."""
+    """A stand-in for a region of a file."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -64,8 +66,8 @@ def test_records_decode_to_a_view_of_the_input() -> None:
     assert end == len(frame)
     records = request.topic_data[0].partition_data[0].records
     assert isinstance(records, memoryview)
-    place = frame.index(b"xxx")
-    frame[place] = ord("y")
+    position = frame.index(b"xxx")
+    frame[position] = ord("y")
     assert records[0] == ord("y")
 
 
@@ -78,7 +80,7 @@ def test_bytes_are_copied_out_of_the_input() -> None:
 
 @pytest.mark.parametrize("version", [3, 9])
 @pytest.mark.parametrize("make", [bytes, bytearray, memoryview])
-def test_big_records_are_handed_on_as_they_are(version: int, make: type) -> None:
+def test_large_batches_are_output_without_copying(version: int, make: type) -> None:
     records = make(b"x" * 5000)
     parts = encode_parts(produce(records), version)
     assert len(parts) == 3
@@ -92,7 +94,7 @@ def test_small_records_are_joined() -> None:
 
 @pytest.mark.parametrize("version", [3, 9])
 @pytest.mark.parametrize("size", [1, 5000])
-def test_regions_are_handed_on_with_their_size(version: int, size: int) -> None:
+def test_file_regions_are_output_as_separate_parts(version: int, size: int) -> None:
     region = Region(size)
     parts = encode_parts(produce(region), version)
     assert parts[1] is region
@@ -106,7 +108,7 @@ def test_empty_and_null_records_differ() -> None:
         assert found == records
 
 
-def test_an_encoder_hands_parts_to_any_function() -> None:
+def test_encoder_passes_parts_to_a_callback() -> None:
     parts: list[bytes] = []
     encoder(ListOffsetsRequest, 5)(ListOffsetsRequest(replica_id=-1), parts.append)
     assert b"".join(parts) == encode(ListOffsetsRequest(replica_id=-1), 5)
@@ -136,7 +138,7 @@ def test_a_field_that_the_version_lacks_must_have_its_default_unless_ignorable()
 
 
 @pytest.mark.parametrize("version", [2, 7])
-def test_none_where_the_version_has_no_null_cannot_be_encoded(version: int) -> None:
+def test_none_in_a_non_nullable_field_cannot_be_encoded(version: int) -> None:
     with pytest.raises(UnencodableMessage, match="CreateTopicsRequest v"):
         encode(CreateTopicsRequest(topics=[CreatableTopic(name=None)]), version)  # type: ignore[arg-type]
     with pytest.raises(UnencodableMessage):
@@ -147,7 +149,7 @@ def test_none_where_the_version_has_no_null_cannot_be_encoded(version: int) -> N
         encode(CreateTopicsRequest(validate_only=None), version)  # type: ignore[arg-type]
 
 
-def test_null_may_come_with_a_version() -> None:
+def test_nullability_depends_on_the_version() -> None:
     request = MetadataRequest(topics=None)
     with pytest.raises(UnencodableMessage):
         encode(request, 0)
@@ -161,7 +163,7 @@ def test_null_may_come_with_a_version() -> None:
         encode(MetadataRequest(topics=[MetadataRequestTopic(name=None)]), 9)
 
 
-def test_null_on_the_wire_where_the_version_has_none() -> None:
+def test_null_in_a_non_nullable_field_is_malformed() -> None:
     with pytest.raises(MalformedMessage, match=r"client_software_name is null"):
         decode(ApiVersionsRequest, 3, b"\x00\x01\x00")
     with pytest.raises(MalformedMessage, match=r"auth_bytes is null"):
@@ -192,7 +194,7 @@ def test_values_that_do_not_fit_cannot_be_encoded(message: FetchRequest) -> None
             encode(message, version)
 
 
-def test_other_misfits() -> None:
+def test_wrong_types_for_bytes_records_and_floats_cannot_be_encoded() -> None:
     with pytest.raises(UnencodableMessage):
         encode(SaslAuthenticateRequest(auth_bytes="text"), 2)  # type: ignore[arg-type]
     with pytest.raises(UnencodableMessage):
@@ -208,7 +210,7 @@ def test_other_misfits() -> None:
         encode(huge, 1)
 
 
-def test_the_longest_string() -> None:
+def test_longest_string_round_trips() -> None:
     for version in (11, 18):
         request = FetchRequest(rack_id="ü" * 16383)
         assert decode(FetchRequest, version, encode(request, version))[0] == request
@@ -306,7 +308,7 @@ def test_bad_text_is_malformed() -> None:
         decode(ApiVersionsRequest, 3, b"\x02\xff\x02b\x00")
 
 
-def test_decoding_starts_and_ends_where_it_is_told() -> None:
+def test_decode_starts_at_position_and_returns_the_end() -> None:
     data = encode(SaslAuthenticateRequest(auth_bytes=b"a"), 2)
     message, end = decode(SaslAuthenticateRequest, 2, b"..." + data + b"rest", 3)
     assert message.auth_bytes == b"a"

@@ -1,4 +1,4 @@
-"""Error codes and exceptions."""
+"""Kafka's error codes and the exceptions of the protocol layer."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def test_every_code_has_a_message() -> None:
     assert {code.value for code in ErrorCode} == set(DEFAULT_MESSAGES) == set(range(-1, 134))
 
 
-def test_what_clients_retry() -> None:
+def test_retriable_and_metadata_refreshing_errors() -> None:
     assert ErrorCode.NOT_ENOUGH_REPLICAS.retriable
     assert not ErrorCode.NOT_ENOUGH_REPLICAS.refreshes_metadata
     assert ErrorCode.NOT_LEADER_OR_FOLLOWER.retriable
@@ -27,7 +27,7 @@ def test_what_clients_retry() -> None:
     assert not ErrorCode.NONE.retriable
 
 
-def test_a_kafka_error_has_the_default_message_or_a_better_one() -> None:
+def test_kafka_error_uses_the_default_or_a_custom_message() -> None:
     error = KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS)
     assert error.message == "Topic with this name already exists."
     assert str(error) == "TOPIC_ALREADY_EXISTS: Topic with this name already exists."
@@ -40,6 +40,6 @@ def test_unknown_codes_count_as_unknown_server_error() -> None:
 
 
 @pytest.mark.parametrize("kind", [MalformedMessage, UnencodableMessage, UnsupportedVersion])
-def test_what_is_wrong_with_bytes_is_a_protocol_error(kind: type[Exception]) -> None:
+def test_codec_errors_are_protocol_errors(kind: type[Exception]) -> None:
     assert issubclass(kind, ProtocolError)
     assert issubclass(kind, ValueError)

@@ -1,4 +1,4 @@
-"""Headers and frames."""
+"""Building and parsing request and response frames."""
 
 import pytest
 
@@ -44,7 +44,7 @@ def test_short_frames_are_malformed() -> None:
             split_request(frame[:end])
 
 
-def test_responses() -> None:
+def test_response_headers_and_frames() -> None:
     assert response_header(-2, 0) == b"\xff\xff\xff\xfe"
     assert response_header(2, 1) == b"\x00\x00\x00\x02\x00"
     assert frame_response(2, 1, b"body") == b"\x00\x00\x00\x09\x00\x00\x00\x02\x00body"

@@ -1,4 +1,4 @@
-"""Records of the metadata log and of the coordinators' topics with their heads."""
+"""The framing of records in the metadata log and in the coordinators' topics."""
 
 import pytest
 
@@ -43,23 +43,23 @@ def test_every_record_type_has_a_class() -> None:
     "value",
     [b"", b"\x01", b"\x01\x0c", b"\x02\x0c\x00", b"\x01\x63\x00\x00", b"\x01\x0c\x05\x00"],
 )
-def test_bad_heads(value: bytes) -> None:
+def test_invalid_frame_prefix_raises(value: bytes) -> None:
     with pytest.raises(ProtocolError):
         decode_record(value)
 
 
-def test_bytes_behind_a_record_are_malformed() -> None:
+def test_trailing_bytes_after_a_record_are_malformed() -> None:
     with pytest.raises(MalformedMessage, match="followed by 1 bytes"):
         decode_record(encode_record(LEVEL, 0) + b"\x00")
 
 
-def test_the_same_number_means_other_things_in_other_logs() -> None:
+def test_record_type_numbers_are_separate_for_each_log() -> None:
     assert METADATA.record_class(0) is not REMOTE_LOG.record_class(0)
     assert TRANSACTION.key_class(0) is TransactionLogKey
     assert SHARE.key_class(0) is not TRANSACTION.key_class(0)
 
 
-def test_a_committed_offset() -> None:
+def test_offset_commit_record_round_trips() -> None:
     key = OffsetCommitKey(group="g", topic="t", partition=3)
     value = OffsetCommitValue(offset=42, leader_epoch=1, metadata="m", commit_timestamp=9)
     assert encode_key(key)[:2] == b"\x00\x01"

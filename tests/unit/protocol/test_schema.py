@@ -1,4 +1,4 @@
-"""What annotations say."""
+"""Parsing the annotations of schema classes into fields."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ def test_structs_and_arrays_name_a_class_of_their_module() -> None:
     assert (aborted.struct.__name__, aborted.is_array) == ("AbortedTransaction", True)
 
 
-def test_irregular_names_are_given() -> None:
+def test_named_marker_sets_the_wire_name() -> None:
     assert field(KRaftVersionRecord, "kraft_version").wire_name == "kRaftVersion"
 
 
-def test_the_client_id_stays_classic() -> None:
+def test_header_client_id_is_never_flexible() -> None:
     assert field(RequestHeader, "client_id").never_flexible
 
 

@@ -48,7 +48,7 @@ def test_equality_is_by_class_and_fields() -> None:
     assert ListGroupsRequest() == ListGroupsRequest()
 
 
-def test_mutable_messages_are_no_keys() -> None:
+def test_messages_are_unhashable() -> None:
     with pytest.raises(TypeError, match="unhashable"):
         hash(FetchTopic())
 

@@ -1,4 +1,4 @@
-"""The command that checks vectors, and that it finds what is wrong."""
+"""The command that checks test vectors, and its ability to detect differences."""
 
 import copy
 import gzip
@@ -70,7 +70,7 @@ def test_differences_are_stricter_than_equality() -> None:
 
 
 @pytest.mark.parametrize("suffix", [".jsonl", ".jsonl.gz"])
-def test_the_command_counts(
+def test_check_command_counts_passed_and_failed_vectors(
     suffix: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / f"vectors{suffix}"
@@ -85,7 +85,7 @@ def test_the_command_counts(
     assert capsys.readouterr().out == "0 passed, 0 failed\n"
 
 
-def test_other_commands(capsys: pytest.CaptureFixture[str]) -> None:
+def test_show_and_table_commands(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["show", "FetchRequest", "12"]) == 0
     assert "def decode(b, p=0):" in capsys.readouterr().out
     assert main(["table"]) == 0

@@ -1,7 +1,7 @@
-"""Patterns are read and matched as RE2/J 1.8 does, which Apache Kafka 4.3 uses.
+"""Patterns are parsed and matched as by RE2/J 1.8, which Apache Kafka 4.3 uses.
 
-`re2j.json` has its answers: for each pattern one digit a text (1: the whole text matches), or the
-message with which it is refused.
+`re2j.json` contains RE2/J's results. For each pattern it has either one digit per text (1 if the
+whole text matches) or the error message.
 """
 
 import json
@@ -19,7 +19,7 @@ ANSWERS = json.loads((Path(__file__).parent / "re2j.json").read_text())
 
 
 @pytest.mark.parametrize(("pattern", "answer"), ANSWERS["patterns"].items())
-def test_patterns_mean_what_they_mean_to_kafka(pattern: str, answer: str | dict[str, str]) -> None:
+def test_results_match_re2j(pattern: str, answer: str | dict[str, str]) -> None:
     if isinstance(answer, dict):
         with pytest.raises(PatternError) as refused:
             Pattern(pattern)
@@ -29,7 +29,7 @@ def test_patterns_mean_what_they_mean_to_kafka(pattern: str, answer: str | dict[
     assert "".join("01"[compiled.matches(text)] for text in ANSWERS["texts"]) == answer
 
 
-def test_a_closing_parenthesis_too_many_is_named() -> None:
+def test_unbalanced_closing_parenthesis_is_reported() -> None:
     with pytest.raises(PatternError, match=r"unexpected \)"):
         Pattern("a)")
 
@@ -50,24 +50,26 @@ EXPRESSIONS = st.recursive(
 
 
 @given(EXPRESSIONS, st.text("ab-", max_size=8))
-def test_what_both_languages_know_means_the_same(pattern: str, text: str) -> None:
+def test_common_syntax_matches_like_python_re(pattern: str, text: str) -> None:
     assert Pattern(pattern).matches(text) == bool(re.fullmatch(pattern.replace("$", r"\Z"), text))
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+b", "(a|a)*b", "(?:a?){249}a{249}b", "(.*)*x"])
 def test_no_pattern_takes_exponential_time(pattern: str) -> None:
-    """With backtracking each of these would outlive the test run."""
+    """A backtracking engine would not finish matching these patterns."""
     assert not Pattern(pattern).matches("a" * 249)
 
 
-def test_a_pattern_may_not_grow_without_bounds() -> None:
+def test_pattern_size_and_depth_are_limited() -> None:
     with pytest.raises(PatternError, match="too large"):
         Pattern("(?:[a-z]{1000}){1000}")
     with pytest.raises(PatternError, match="too deeply"):
         Pattern("(" * 5000 + ")" * 5000)
 
 
-def test_what_is_remembered_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_matching_is_correct_when_the_state_cache_overflows(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("minikafka.server.regex.pattern.CACHED_INSTRUCTIONS_MAX", 10)
     pattern = Pattern("(a|b)*a(a|b){3}")
     assert [pattern.matches(text) for text in ("bbbab", "aabbb", "aaaa")] == [False, True, True]

@@ -1,5 +1,10 @@
+"""IncrementalAlterConfigs operations on topics, brokers, groups and client metrics
+subscriptions.
+"""
+
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.settings.alter import (
     Alteration,
     alter_broker,
@@ -31,7 +36,7 @@ def test_set_and_delete() -> None:
     assert topic({}, ("retention.ms", DELETE, None), ("nope", DELETE, None)) == {}
 
 
-def test_the_present_configs_are_left_alone() -> None:
+def test_input_configs_are_not_modified() -> None:
     current = {"retention.ms": "5"}
     topic(current, ("retention.ms", SET, "6"))
     assert current == {"retention.ms": "5"}
@@ -49,7 +54,7 @@ def test_the_present_configs_are_left_alone() -> None:
         ({POLICY: ""}, APPEND, "compact", "compact"),
     ],
 )
-def test_lists_grow_and_shrink(
+def test_append_and_subtract(
     current: dict[str, str], operation: int, value: str, expected: str
 ) -> None:
     assert topic(current, (POLICY, operation, value)) == {POLICY: expected}
@@ -58,32 +63,58 @@ def test_lists_grow_and_shrink(
 @pytest.mark.parametrize(
     ("operations", "code", "text"),
     [
-        ([("nope", SET, "5")], 40, "Unknown topic config name: nope"),
-        ([("segment.bytes", SET, "5")], 40, "Value must be at least 1048576"),
-        ([("retention.ms", SET, None)], 42, "Null value not supported for : retention.ms"),
-        ([(POLICY, APPEND, None)], 42, "Null value not supported for : cleanup.policy"),
-        ([("retention.ms", SET, "1"), ("retention.ms", SET, "2")], 42, "duplicate config keys"),
-        ([("retention.ms", 7, "1")], -1, "operation 7"),
-        ([("retention.ms", APPEND, "1")], 40, "Can't APPEND to key retention.ms because its type"),
-        ([("nope", SUBTRACT, "1")], 40, "Can't SUBTRACT to key nope because its type is not LIST"),
-        ([(POLICY, APPEND, "foo")], 40, "Invalid value foo for configuration cleanup.policy"),
+        ([("nope", SET, "5")], ErrorCode.INVALID_CONFIG, "Unknown topic config name: nope"),
+        ([("segment.bytes", SET, "5")], ErrorCode.INVALID_CONFIG, "Value must be at least 1048576"),
+        (
+            [("retention.ms", SET, None)],
+            ErrorCode.INVALID_REQUEST,
+            "Null value not supported for : retention.ms",
+        ),
+        (
+            [(POLICY, APPEND, None)],
+            ErrorCode.INVALID_REQUEST,
+            "Null value not supported for : cleanup.policy",
+        ),
+        (
+            [("retention.ms", SET, "1"), ("retention.ms", SET, "2")],
+            ErrorCode.INVALID_REQUEST,
+            "duplicate config keys",
+        ),
+        ([("retention.ms", 7, "1")], ErrorCode.UNKNOWN_SERVER_ERROR, "operation 7"),
+        (
+            [("retention.ms", APPEND, "1")],
+            ErrorCode.INVALID_CONFIG,
+            "Can't APPEND to key retention.ms because its type",
+        ),
+        (
+            [("nope", SUBTRACT, "1")],
+            ErrorCode.INVALID_CONFIG,
+            "Can't SUBTRACT to key nope because its type is not LIST",
+        ),
+        (
+            [(POLICY, APPEND, "foo")],
+            ErrorCode.INVALID_CONFIG,
+            "Invalid value foo for configuration cleanup.policy",
+        ),
     ],
 )
-def test_what_is_refused(operations: list[Alteration], code: int, text: str) -> None:
+def test_invalid_topic_operations_are_rejected(
+    operations: list[Alteration], code: int, text: str
+) -> None:
     with pytest.raises(SettingError) as caught:
         topic({}, *operations)
-    told_code, told_text = code_and_text(caught)
-    assert told_code == code
-    assert text in told_text
+    actual_code, actual_text = code_and_text(caught)
+    assert actual_code == code
+    assert text in actual_text
 
 
-def test_operations_alone_judge_no_value() -> None:
+def test_apply_operations_does_not_validate_values() -> None:
     altered = apply_operations({}, [("nope", SET, "x")], TopicSettings.declarations)
     assert altered == {"nope": "x"}
 
 
 @pytest.mark.parametrize("cluster_wide", [False, True])
-def test_broker_keys_that_change_while_running(cluster_wide: bool) -> None:
+def test_dynamic_broker_keys_can_be_altered(cluster_wide: bool) -> None:
     altered = alter_broker(
         {"max.connections": "5"},
         [
@@ -130,20 +161,20 @@ def test_broker_changes_that_are_refused(
 ) -> None:
     with pytest.raises(SettingError) as caught:
         alter_broker({}, [(key, SET, value)], BROKER, cluster_wide=cluster_wide)
-    code, told = code_and_text(caught)
-    assert code == 42
-    assert text in told
+    code, message = code_and_text(caught)
+    assert code == ErrorCode.INVALID_REQUEST
+    assert text in message
 
 
-def test_a_listeners_own_keys_change_on_one_broker() -> None:
+def test_listener_prefixed_keys_can_be_altered_per_broker() -> None:
     key = "listener.name.a.ssl.keystore.location"
     assert alter_broker({}, [(key, SET, "/x")], BROKER, cluster_wide=False) == {key: "/x"}
 
 
-def test_appending_to_a_brokers_number_is_a_bad_config() -> None:
+def test_append_to_a_numeric_broker_key_is_invalid_config() -> None:
     with pytest.raises(SettingError) as caught:
         alter_broker({}, [("log.retention.ms", APPEND, "5")], BROKER, cluster_wide=False)
-    assert caught.value.error_code == 40
+    assert caught.value.error_code == ErrorCode.INVALID_CONFIG
 
 
 @pytest.mark.parametrize(
@@ -161,12 +192,12 @@ def test_appending_to_a_brokers_number_is_a_bad_config() -> None:
         ("nope", "1", "Unknown group config name: nope"),
     ],
 )
-def test_group_configs_keep_to_the_brokers_limits(key: str, value: str, text: str) -> None:
+def test_group_configs_must_be_within_broker_limits(key: str, value: str, text: str) -> None:
     with pytest.raises(SettingError) as caught:
         alter_group({}, [(key, SET, value)], BROKER)
-    code, told = code_and_text(caught)
-    assert code == 40
-    assert text in told
+    code, message = code_and_text(caught)
+    assert code == ErrorCode.INVALID_CONFIG
+    assert text in message
 
 
 def test_group_configs() -> None:
@@ -180,7 +211,7 @@ def test_group_configs() -> None:
     }
 
 
-def test_a_groups_session_outlasts_its_heartbeat() -> None:
+def test_group_session_timeout_must_exceed_heartbeat_interval() -> None:
     lenient = BrokerSettings.parse({"group.consumer.min.session.timeout.ms": "1000"})
     with pytest.raises(SettingError, match=r"greater than consumer\.heartbeat\.interval\.ms"):
         alter_group({}, [("consumer.session.timeout.ms", SET, "5000")], lenient)
@@ -189,14 +220,14 @@ def test_a_groups_session_outlasts_its_heartbeat() -> None:
 @pytest.mark.parametrize(
     ("key", "operation", "value", "code"),
     [
-        ("interval.ms", SET, "50", 42),
-        ("interval.ms", SET, "3600001", 42),
-        ("interval.ms", SET, "x", 40),
-        ("match", SET, "foo=x", 40),
-        ("match", SET, "client_id=[", 40),
-        ("match", SET, "client_id", 40),
-        ("metrics", APPEND, "c", 40),
-        ("nope", SET, "x", 42),
+        ("interval.ms", SET, "50", ErrorCode.INVALID_REQUEST),
+        ("interval.ms", SET, "3600001", ErrorCode.INVALID_REQUEST),
+        ("interval.ms", SET, "x", ErrorCode.INVALID_CONFIG),
+        ("match", SET, "foo=x", ErrorCode.INVALID_CONFIG),
+        ("match", SET, "client_id=[", ErrorCode.INVALID_CONFIG),
+        ("match", SET, "client_id", ErrorCode.INVALID_CONFIG),
+        ("metrics", APPEND, "c", ErrorCode.INVALID_CONFIG),
+        ("nope", SET, "x", ErrorCode.INVALID_REQUEST),
     ],
 )
 def test_client_metrics_refusals(key: str, operation: int, value: str, code: int) -> None:

@@ -1,3 +1,5 @@
+"""Parsing and validating the settings of a node."""
+
 import pytest
 
 from minikafka.server.settings.broker import BrokerSettings, Listener, Voter, unknown_keys
@@ -75,7 +77,7 @@ def test_kafkas_own_sample_works_unchanged() -> None:
     assert settings.log_dirs == ("/tmp/kraft-combined-logs",)
 
 
-def test_nothing_given_is_a_node_that_stands_alone() -> None:
+def test_empty_settings_describe_a_standalone_node() -> None:
     settings = BrokerSettings.parse({})
     assert settings.process_roles == {"broker", "controller"}
     assert settings.node_id == 1
@@ -86,7 +88,7 @@ def test_nothing_given_is_a_node_that_stands_alone() -> None:
     assert settings.originals["broker.id"] == "1"
 
 
-def test_standing_alone_keeps_what_is_given() -> None:
+def test_standalone_defaults_do_not_override_given_values() -> None:
     settings = BrokerSettings.parse(
         {"node.id": "0", "listeners": "IN://:0", "listener.security.protocol.map": "IN:PLAINTEXT"}
         | {"inter.broker.listener.name": "IN"}
@@ -156,12 +158,12 @@ def test_listener_forms(listeners: str, expected: tuple[str, int]) -> None:
         "://:9092",
     ],
 )
-def test_what_is_no_listener(listeners: str) -> None:
+def test_invalid_listeners_are_rejected(listeners: str) -> None:
     error = refusal({**COMBINED, "listeners": listeners})
     assert error.key == "listeners"
 
 
-def test_two_listeners_need_names_and_ports_of_their_own() -> None:
+def test_listeners_need_distinct_names_and_ports() -> None:
     protocols = {"listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT"}
     both = {**protocols, "inter.broker.listener.name": "A"}
     assert "different name" in str(refusal({**both, "listeners": "A://:1,A://:2"}))
@@ -174,7 +176,7 @@ def test_two_listeners_need_names_and_ports_of_their_own() -> None:
 def test_listener_names_need_a_protocol() -> None:
     error = refusal({**COMBINED, "listeners": "IN://:9092,CONTROLLER://:9093"})
     assert "No security protocol defined for listener IN" in str(error)
-    # A map that is given must name the controller listener too, and so must TLS listeners.
+    # The controller listener needs a mapping if the map is set or another listener uses TLS.
     mapped = {**COMBINED, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT"}
     assert "CONTROLLER" in str(refusal(mapped))
     tls = {**COMBINED, "listeners": "SSL://:9092,CONTROLLER://:9093"}
@@ -186,7 +188,7 @@ def test_listener_names_need_a_protocol() -> None:
 
 
 def test_advertised_addresses() -> None:
-    # No host, or all of them: whatever address the client came by.
+    # Without a specific host, each client receives the address that it connected to.
     assert BrokerSettings.parse(COMBINED).advertised("PLAINTEXT") == Listener(
         "PLAINTEXT", "", 9092, "PLAINTEXT"
     )
@@ -296,7 +298,9 @@ def test_advertised_addresses() -> None:
         ),
     ],
 )
-def test_what_kafka_refuses(values: dict[str, str], key: str, words: str) -> None:
+def test_settings_that_kafka_rejects_are_rejected(
+    values: dict[str, str], key: str, words: str
+) -> None:
     error = refusal(values)
     assert error.key == key
     assert words in str(error)
@@ -304,8 +308,8 @@ def test_what_kafka_refuses(values: dict[str, str], key: str, words: str) -> Non
 
 
 def test_controllers_need_no_broker_listener() -> None:
-    told = {**CONTROLLER, "advertised.listeners": "CONTROLLER://a:9093"}
-    assert BrokerSettings.parse(told).broker_listeners() == ()
+    values = {**CONTROLLER, "advertised.listeners": "CONTROLLER://a:9093"}
+    assert BrokerSettings.parse(values).broker_listeners() == ()
 
 
 def test_dynamic_configs_change_the_settings_in_effect() -> None:
@@ -322,7 +326,7 @@ def test_accepted_keys_have_values_too() -> None:
     assert settings.value("num.partitions") == 1
 
 
-def test_unknown_keys_are_told_with_what_may_have_been_meant() -> None:
+def test_unknown_keys_are_reported_with_suggestions() -> None:
     values = {
         "log.retenton.ms": "1",
         "zookeeper.connect": "x",
@@ -343,11 +347,11 @@ def test_unknown_keys_are_told_with_what_may_have_been_meant() -> None:
     "key",
     ["listener.name.CLIENT.ssl.client.auth", "listener.name.client.PLAIN.sasl.jaas.config"],
 )
-def test_a_prefix_with_capitals_is_never_read_and_so_is_unknown(key: str) -> None:
+def test_uppercase_listener_prefix_is_an_unknown_key(key: str) -> None:
     assert unknown_keys({key: "required", key.lower(): "required"}) == [(key, key.lower())]
 
 
-def test_what_somebody_relies_on_without_effect_is_known() -> None:
+def test_ineffective_keys_with_non_default_values_are_reported() -> None:
     values = {
         "metric.reporters": "com.example.Reporter",
         "kafka.metrics.reporters": "",

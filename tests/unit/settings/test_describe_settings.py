@@ -1,7 +1,8 @@
-"""Our DescribeConfigs entries against those that a real Kafka 4.3.0 answered with.
+"""Compares minikafka's DescribeConfigs entries with those that Apache Kafka 4.3.0 returned.
 
-`recorded_configs.json` holds what that broker was told (file, dynamic configs, overrides) and every
-entry of its answers: name, value, read only, source, sensitive, type, synonyms.
+`recorded_configs.json` contains that broker's configuration (file, dynamic configs and overrides)
+and every entry that it returned: name, value, read-only flag, source, sensitivity, type and
+synonyms.
 """
 
 import json
@@ -25,9 +26,9 @@ RECORDED: dict[str, Any] = json.loads(
     (Path(__file__).parent / "recorded_configs.json").read_text(encoding="utf-8")
 )
 
-#: where we differ on purpose
+#: The entries in which minikafka deliberately differs from Kafka.
 OURS: dict[str, dict[int, Any]] = {
-    # Ours has a bound.
+    # minikafka's default has a limit.
     "queued.max.request.bytes": {1: "268435456", 6: [["queued.max.request.bytes", "268435456", 5]]},
     # Kafka forgets the file's hours in the value (not in the synonyms) once log.retention.ms is
     # set dynamically.
@@ -78,12 +79,12 @@ def test_group_is_described_as_kafka_describes_it(broker: BrokerSettings) -> Non
     assert rows(entries) == expected("group")
 
 
-def test_cluster_defaults_are_only_what_was_altered() -> None:
+def test_cluster_defaults_list_only_dynamic_configs() -> None:
     entries = describe_cluster_defaults(RECORDED["cluster_dynamic"])
     assert rows(entries) == expected("cluster")
 
 
-def test_keys_choose_and_unknown_ones_are_left_out(broker: BrokerSettings) -> None:
+def test_keys_filter_selects_entries_and_ignores_unknown_keys(broker: BrokerSettings) -> None:
     entries = describe_topic({}, broker, keys=["retention.ms", "cleanup.policy", "nope"])
     assert [entry.name for entry in entries] == ["cleanup.policy", "retention.ms"]
     assert len(describe_topic({}, broker, keys=[])) == 33
@@ -105,7 +106,7 @@ def test_secrets_are_hidden() -> None:
     assert entry.synonyms == (("ssl.keystore.password", None, 4),)
 
 
-def test_own_keys_show_only_when_set() -> None:
+def test_internal_keys_are_listed_only_when_set() -> None:
     assert describe_broker(BrokerSettings.parse({}), keys=["minikafka.send.path"]) == []
     broker = BrokerSettings.parse({"minikafka.send.path": "write"})
     assert [e.value for e in describe_broker(broker, keys=["minikafka.send.path"])] == ["write"]

@@ -1,3 +1,5 @@
+"""Combining a node's static settings with dynamic configs."""
+
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.describe import describe_group
 from minikafka.server.settings.dynamic import settings_in_effect
@@ -5,7 +7,7 @@ from minikafka.server.settings.dynamic import settings_in_effect
 OWN = BrokerSettings.parse({"log.dirs": "/data", "max.connections": "9"})
 
 
-def test_a_brokers_own_come_before_those_of_all() -> None:
+def test_per_broker_configs_override_cluster_wide_configs() -> None:
     found = settings_in_effect(
         OWN, {"max.connections": "5", "log.cleaner.backoff.ms": "6"}, {"max.connections": "7"}
     )
@@ -15,7 +17,7 @@ def test_a_brokers_own_come_before_those_of_all() -> None:
     assert settings_in_effect(OWN, {}, {}).settings is OWN
 
 
-def test_what_a_running_broker_does_not_take_has_no_effect() -> None:
+def test_static_or_invalid_dynamic_configs_are_ignored() -> None:
     found = settings_in_effect(
         OWN,
         {"log.dirs": "/elsewhere", "listeners": "PLAINTEXT://:1", "ssl.key.password": "x"},
@@ -34,14 +36,14 @@ def test_what_a_running_broker_does_not_take_has_no_effect() -> None:
     )
 
 
-def test_what_does_not_fit_together_is_left_out() -> None:
+def test_conflicting_dynamic_config_is_ignored() -> None:
     threads, size = "log.cleaner.threads", "log.cleaner.dedupe.buffer.size"
     found = settings_in_effect(OWN, {}, {threads: "100", size: "2097152"})
     assert found.settings.log_cleaner_threads == 100
     assert found.ignored == (size,)
 
 
-def test_a_group_is_described_with_what_was_altered_for_all_brokers() -> None:
+def test_group_defaults_reflect_cluster_wide_configs() -> None:
     key = "consumer.assignment.interval.ms"
     (entry,) = describe_group({}, OWN, {}, {f"group.{key}": "77"}, keys=[key])
     assert entry.value == "77"

@@ -1,3 +1,5 @@
+"""Converting `KAFKA_*` environment variables to settings."""
+
 import pytest
 
 from minikafka.server.settings.environment import from_environment, key_of
@@ -24,11 +26,11 @@ from minikafka.server.settings.environment import from_environment, key_of
         ("LOG_RETENTION_MS", None),
     ],
 )
-def test_names(variable: str, key: str | None) -> None:
+def test_variable_names_map_to_keys(variable: str, key: str | None) -> None:
     assert key_of(variable) == key
 
 
-def test_only_known_keys_are_taken() -> None:
+def test_unknown_variables_are_dropped_and_typos_reported() -> None:
     found, misspelt = from_environment(
         {
             "KAFKA_NUM_PARTITIONS": "3",

@@ -1,4 +1,4 @@
-"""What Kafka 4.3 says of settings of groups that it takes one by one, but not together."""
+"""Combinations of individually valid group settings are accepted or rejected as by Kafka 4.3."""
 
 import pytest
 
@@ -15,7 +15,7 @@ from minikafka.server.settings.declare import SettingError
         "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor",
     ],
 )
-def test_taken(given: str) -> None:
+def test_consistent_settings_are_accepted(given: str) -> None:
     assert BrokerSettings.parse(dict(each.split("=") for each in given.split()))
 
 
@@ -30,7 +30,7 @@ def test_taken(given: str) -> None:
         "group.streams.max.standby.replicas=1 group.streams.num.standby.replicas=2",
     ],
 )
-def test_refused(given: str) -> None:
+def test_inconsistent_settings_are_rejected(given: str) -> None:
     with pytest.raises(SettingError, match=r"must be (at most|less than) group\."):
         BrokerSettings.parse(dict(each.split("=") for each in given.split()))
 

@@ -1,3 +1,5 @@
+"""The value types parse and format values as Java does."""
+
 import pytest
 
 from minikafka.server.settings.kinds import (
@@ -44,18 +46,18 @@ def test_doubles_are_read_as_java_reads_them(text: str, value: float) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "x", "1_0", "nan", "inf", "infinity", "1e", "1 0", "."])
-def test_what_java_refuses_is_no_double(text: str) -> None:
+def test_doubles_that_java_rejects_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="Not a number of type DOUBLE"):
         DOUBLE.parse(text)
 
 
 @pytest.mark.parametrize("text", ["", "1_0", "0x10", "1.0", "2147483648", "-2147483649", "+-1"])
-def test_what_java_refuses_is_no_int(text: str) -> None:
+def test_integers_that_java_rejects_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="Not a number of type INT"):
         INT.parse(text)
 
 
-def test_integers_have_their_width() -> None:
+def test_integer_types_enforce_their_range() -> None:
     assert INT.parse(" +2147483647 ") == 2**31 - 1
     assert LONG.parse("-9223372036854775808") == -(2**63)
     assert SHORT.parse("32767") == 32767
@@ -63,7 +65,7 @@ def test_integers_have_their_width() -> None:
         SHORT.parse("32768")
 
 
-def test_a_huge_number_is_refused_at_once() -> None:
+def test_very_long_number_is_rejected() -> None:
     with pytest.raises(ValueError, match="LONG"):
         LONG.parse("9" * 100_000)
 
@@ -75,7 +77,7 @@ def test_booleans() -> None:
         BOOLEAN.parse("yes")
 
 
-def test_lists_drop_blanks_and_repetitions() -> None:
+def test_lists_are_trimmed_and_deduplicated() -> None:
     assert LIST.parse(" a , b,a ") == ("a", "b")
     assert LIST.parse("  ") == ()
     assert LIST.parse("a,,b") == ("a", "", "b")

@@ -1,3 +1,5 @@
+"""The parser for Java properties files."""
+
 import pytest
 
 from minikafka.server.settings.properties import PropertiesError, parse_properties
@@ -32,6 +34,6 @@ def test_grammar(text: str, expected: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("text", ["a=\\u12", "a=\\u12g4", "\\u=1"])
-def test_a_broken_unicode_escape(text: str) -> None:
+def test_invalid_unicode_escape_raises(text: str) -> None:
     with pytest.raises(PropertiesError, match="hexadecimal"):
         parse_properties(text)

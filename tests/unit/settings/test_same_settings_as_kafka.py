@@ -1,6 +1,6 @@
-"""Every setting of Kafka 4.3, and which values it takes, against what Kafka's own classes said.
+"""Compares every setting and the values that it accepts with results recorded from Kafka 4.3.
 
-The package `long_runs.setting_comparison` has the record and renews it.
+The package `long_runs.setting_comparison` contains the recording and can regenerate it.
 """
 
 from collections.abc import Mapping
@@ -24,23 +24,23 @@ from minikafka.server.settings.topic import TopicSettings, validate_topic_config
 KEYS_BY_KIND, REASONS_BY_KIND, COMBINATIONS = read()
 KEYS, REASONS = KEYS_BY_KIND["broker"], REASONS_BY_KIND["broker"]
 
-#: key → (ours, why) where a default differs
+#: minikafka's defaults for the keys whose default differs from Kafka's.
 OUR_DEFAULTS = {
-    "queued.max.request.bytes": "268435456",  # ours has a bound
+    "queued.max.request.bytes": "268435456",  # Kafka has no limit.
 }
 
-#: key → values on which we judge otherwise, and why
-WE_REFUSE = {
+#: The values that Kafka accepts and minikafka rejects, by key.
+REJECTED_ONLY_BY_US = {
     "max.connections": {"0"},  # nobody could connect
-    "max.connection.creation.rate": {"0"},  # who sets it later is told by Kafka's network threads
-    # Kafka finds out a moment later, when it makes one.
+    "max.connection.creation.rate": {"0"},  # Kafka's network threads reject it later.
+    # Kafka fails later, when it instantiates the class.
     "replica.selector.class": {"", " ", "x", "X:1", "none"},
-    # Kafka looks at the list when it starts the next time.
+    # Kafka checks the list only at its next startup.
     "config.providers": {"x,,y"},
 }
 
-#: settings of a set on which we judge otherwise, and why
-OURS_ALONE = {
+#: Combinations that contain one of these settings may get a different result than in Kafka.
+KNOWN_DIFFERENCES = {
     ("listeners", "PLAINTEXT://:-1,CONTROLLER://:9093"),  # no port
     ("listeners", "PLAINTEXT://:70000,CONTROLLER://:9093"),
     ("listener.name.plaintext.max.connections", "x"),  # Kafka finds out later, or never
@@ -50,7 +50,7 @@ OURS_ALONE = {
 }
 
 
-def test_every_key() -> None:
+def test_every_key_has_kafkas_type_default_and_mode() -> None:
     for key, theirs in KEYS.items():
         ours = find_setting(key)
         assert ours is not None, key
@@ -65,11 +65,11 @@ def test_every_key() -> None:
         assert (key, ours.sensitive) == (key, theirs["type"] == "PASSWORD")
 
 
-WHENS = ("start", "one broker", "all brokers")
+STAGES = ("start", "one broker", "all brokers")
 RUNNING = BrokerSettings.parse(OWN)
 
 
-def is_taken(key: str, value: str, when: str) -> bool:
+def is_accepted(key: str, value: str, when: str) -> bool:
     change = [(key, Operation.SET, value)]
     try:
         if when == "start":
@@ -81,20 +81,20 @@ def is_taken(key: str, value: str, when: str) -> bool:
     return True
 
 
-@pytest.mark.parametrize("when", WHENS)
-def test_every_value_is_taken_or_refused_as_by_kafka(when: str) -> None:
-    place = WHENS.index(when)
+@pytest.mark.parametrize("when", STAGES)
+def test_every_value_is_accepted_or_rejected_as_by_kafka(when: str) -> None:
+    index = STAGES.index(when)
     differences = [
-        f"{key}={value}: Kafka says {reasons[place]}"
+        f"{key}={value}: Kafka says {reasons[index]}"
         for key, values in REASONS.items()
         for value, reasons in values.items()
-        if is_taken(key, value, when) != (reasons[place] is None)
-        and value not in WE_REFUSE.get(key, ())
+        if is_accepted(key, value, when) != (reasons[index] is None)
+        and value not in REJECTED_ONLY_BY_US.get(key, ())
     ]
     assert differences == []
 
 
-def test_whole_sets_of_settings_are_taken_or_refused_as_by_kafka() -> None:
+def test_combinations_are_accepted_or_rejected_as_by_kafka() -> None:
     differences = []
     for values, theirs in COMBINATIONS:
         ours = None
@@ -102,7 +102,7 @@ def test_whole_sets_of_settings_are_taken_or_refused_as_by_kafka() -> None:
             BrokerSettings.parse(values)
         except SettingError as error:
             ours = str(error)
-        if (ours is None) != (theirs is None) and not OURS_ALONE & set(values.items()):
+        if (ours is None) != (theirs is None) and not KNOWN_DIFFERENCES & set(values.items()):
             differences.append((values, theirs, ours))
     assert differences == []
 
@@ -114,7 +114,7 @@ def declared(kind: str) -> Mapping[str, Setting[Any]]:
 
 
 def reason(kind: str, configs: dict[str, str]) -> str | None:
-    """Why we refuse these configs of a topic, a group, a subscription."""
+    """Return the error message for the configs of a resource, or None if they are valid."""
     try:
         if kind == "topic":
             validate_topic_configs(configs, RUNNING)
@@ -128,7 +128,7 @@ def reason(kind: str, configs: dict[str, str]) -> str | None:
 
 
 @pytest.mark.parametrize("kind", ["topic", "group", "client-metrics"])
-def test_configs_of_other_resources(kind: str) -> None:
+def test_topic_group_and_client_metrics_configs_match_kafka(kind: str) -> None:
     ours = {key: (s.kind.name, s.default_text) for key, s in declared(kind).items()}
     theirs = {
         key: (of["type"].lower(), of["default"])
@@ -145,7 +145,7 @@ def test_configs_of_other_resources(kind: str) -> None:
     assert differences == []
 
 
-def test_our_own_refusals_are_still_ours() -> None:
-    for key, values in WE_REFUSE.items():
+def test_listed_stricter_checks_still_apply() -> None:
+    for key, values in REJECTED_ONLY_BY_US.items():
         for value in values:
-            assert not all(is_taken(key, value, when) for when in WHENS), (key, value)
+            assert not all(is_accepted(key, value, when) for when in STAGES), (key, value)

@@ -1,7 +1,7 @@
-"""The documentation says which settings minikafka acts upon: here the sources are asked.
+"""Checks each setting's `acted_upon` flag against the source code that reads the settings.
 
-A test that fails here wants `acted_upon=False` added to a declaration, or taken away from it, and
-`python -m minikafka.settings > docs/configuration.md`.
+If a test here fails, add `acted_upon=False` to the declaration or remove it. Then run `python -m
+minikafka.settings > docs/configuration.md`.
 """
 
 import re
@@ -16,7 +16,7 @@ from minikafka.server.settings.topic import TopicSettings
 
 PACKAGE = Path(__file__).parents[3] / "minikafka"
 
-#: read by `settings` itself, and acted upon as a part of something else
+#: Keys that only the `settings` package reads, and that take effect through another value.
 THROUGH_OTHERS = {
     "broker.id",  # node.id
     "process.roles",  # is_broker, is_controller
@@ -34,7 +34,7 @@ THROUGH_OTHERS = {
     "minikafka.log.level",
 }
 
-#: modules that get the settings in effect from `DynamicBrokerConfig.follow`
+#: The modules that receive updated settings from `DynamicBrokerConfig.follow`
 RECONFIGURED = {
     "server/network/listeners.py",
     "server/node/server.py",
@@ -48,7 +48,7 @@ RECONFIGURED = {
     "server/replication/replica_manager.py",
 }
 
-#: where a change means nothing, or is looked up
+#: The modules that may read the startup value of a dynamic key, because changes do not matter.
 STARTED_WITH = {
     ("server/api/discovery/endpoints.py", "listeners"),  # the ports of the controllers
     ("server/metrics/endpoint.py", "listeners"),  # its port stays where it is
@@ -61,10 +61,10 @@ STARTED_WITH = {
 
 
 def keys_read_outside() -> set[str]:
-    """Attributes of something called settings, and keys between quotes."""
+    """Return the attribute names of the keys that code outside `settings` and `cli` reads."""
     read: set[str] = set()
     for path in PACKAGE.rglob("*.py"):
-        # The tools' keys of the same names are a client's.
+        # The CLI has client settings with the same names.
         if not {"settings", "cli"}.intersection(path.relative_to(PACKAGE).parts):
             source = path.read_text(encoding="utf-8")
             read.update(re.findall(r"settings\.(\w+)", source))
@@ -72,8 +72,8 @@ def keys_read_outside() -> set[str]:
     return read
 
 
-def test_what_changes_while_a_broker_runs_is_read_where_the_change_arrives() -> None:
-    """Anywhere else it would hold what the broker was started with."""
+def test_dynamic_keys_are_read_only_by_modules_that_receive_changes() -> None:
+    """Any other module would keep using the value from startup."""
     of_topics = {TopicSettings.declarations[key].synonyms for key in acted_upon(TopicSettings)}
     dynamic = {
         s.attribute
@@ -94,21 +94,21 @@ def acted_upon(declarations: type[Declared]) -> set[str]:
     return {key for key, s in declarations.declarations.items() if s.acted_upon}
 
 
-def test_topic_settings() -> None:
+def test_topic_keys_are_marked_as_used_if_the_code_reads_them() -> None:
     read = keys_read_outside()
     keys = {key for key, s in TopicSettings.declarations.items() if s.attribute in read}
     assert acted_upon(TopicSettings) == keys
 
 
-def test_broker_settings() -> None:
+def test_broker_keys_are_marked_as_used_if_the_code_reads_them() -> None:
     read = keys_read_outside()
     keys = {key for key, s in BrokerSettings.declarations.items() if s.attribute in read}
-    # A topic's key is acted upon by way of TopicSettings, and with it whatever gives its default.
+    # A broker key is also used if it supplies the default of a topic key that is used.
     declared = BrokerSettings.declarations
     for topic_key in acted_upon(TopicSettings):
         for default in TopicSettings.declarations[topic_key].synonyms:
             keys |= {default, *declared[default].synonyms}
-    # So is a group's key by way of GroupConfigs; its limits act when it is set.
+    # The same applies to the defaults of group configs, and to the limits that validate them.
     for group_key in group_settings():
         keys.update(filter(None, limits(group_key)))
         if group_key.replace(".", "_") in read and f"group.{group_key}" in declared:

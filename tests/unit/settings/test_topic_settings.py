@@ -1,5 +1,8 @@
+"""Resolving and validating the settings of a topic."""
+
 import pytest
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.topic import TopicSettings, validate_topic_configs
@@ -10,7 +13,7 @@ BROKER = BrokerSettings.parse({})
 def refusal(configs: dict[str, str | None]) -> str:
     with pytest.raises(SettingError) as caught:
         validate_topic_configs(configs, BROKER)
-    assert caught.value.error_code == 40
+    assert caught.value.error_code == ErrorCode.INVALID_CONFIG
     return str(caught.value)
 
 
@@ -25,7 +28,7 @@ def test_defaults_come_from_the_broker() -> None:
     assert settings.max_message_bytes == 1_048_588
 
 
-def test_the_best_source_wins() -> None:
+def test_precedence_of_topic_broker_and_cluster_configs() -> None:
     cluster = {"log.retention.ms": "30", "log.segment.bytes": "3000000"}
     node = {"log.retention.ms": "20"}
     own = {"retention.ms": "10"}
@@ -41,7 +44,7 @@ def test_every_topic_default_equals_the_brokers() -> None:
         assert value == declared.default, declared.key
 
 
-def test_metadata_log() -> None:
+def test_metadata_log_ignores_topic_defaults() -> None:
     settings = TopicSettings.for_metadata_log(
         BrokerSettings.parse(
             {
@@ -87,11 +90,11 @@ def test_metadata_log() -> None:
         ("remote.storage.enable", "true", "Tiered storage"),
     ],
 )
-def test_what_kafka_refuses(key: str, value: str | None, text: str) -> None:
+def test_values_that_kafka_rejects_are_rejected(key: str, value: str | None, text: str) -> None:
     assert text in refusal({key: value})
 
 
-def test_lags_must_fit_each_other() -> None:
+def test_min_compaction_lag_must_not_exceed_max() -> None:
     assert refusal({"max.compaction.lag.ms": "5", "min.compaction.lag.ms": "6"}) == (
         "conflict topic config setting min.compaction.lag.ms (6) > max.compaction.lag.ms (5)"
     )
@@ -100,7 +103,7 @@ def test_lags_must_fit_each_other() -> None:
         validate_topic_configs({"min.compaction.lag.ms": "6"}, eager)
 
 
-def test_an_unknown_name_is_told_before_a_bad_value() -> None:
+def test_unknown_key_is_reported_before_an_invalid_value() -> None:
     assert "nope" in refusal({"segment.ms": "x", "nope": "1"})
 
 
@@ -120,5 +123,5 @@ def test_an_unknown_name_is_told_before_a_bad_value() -> None:
         ("min.insync.replicas", "9"),
     ],
 )
-def test_what_kafka_accepts(key: str, value: str) -> None:
+def test_values_that_kafka_accepts_are_accepted(key: str, value: str) -> None:
     validate_topic_configs({key: value}, BROKER)
