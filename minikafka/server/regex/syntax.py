@@ -1,7 +1,7 @@
-"""From the text of a pattern to its tree, by the rules of RE2 (https://github.com/google/re2/wiki/Syntax).
+"""Parses a pattern in RE2 syntax (https://github.com/google/re2/wiki/Syntax) into a tree.
 
-What RE2 lacks is refused: look-around, back-references, possessive and nested repetition. Messages
-are those of RE2/J, which Kafka passes on to its clients.
+Like RE2, the parser rejects lookaround, backreferences, and possessive or nested repetition. The
+error messages match those of RE2/J, which Kafka passes on to its clients.
 """
 
 from __future__ import annotations
@@ -19,12 +19,20 @@ from minikafka.server.regex.characters import (
     unicode_class,
 )
 from minikafka.server.regex.errors import PatternError
-from minikafka.server.regex.nodes import At, Character, Choice, Node, Place, Repeat, Sequence
+from minikafka.server.regex.nodes import (
+    Anchor,
+    Assertion,
+    Character,
+    Choice,
+    Node,
+    Repeat,
+    Sequence,
+)
 
 REPEAT_MAX = 1000
-"""No `{n,m}` may ask for more."""
+"""The largest count that is allowed in `{n,m}`."""
 DEPTH_MAX = 100
-"""How deep groups may lie in each other."""
+"""The maximum nesting depth of groups."""
 
 _BOUNDS = re.compile(r"\{(0|[1-9][0-9]*)(?:(,)(0|[1-9][0-9]*)?)?\}")
 _GROUP_NAME = re.compile(r"\(\?P?<([^>]*)>")
@@ -34,16 +42,16 @@ _OCTAL = re.compile(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})")
 _HEXADECIMAL = re.compile(r"\\x(?:([0-9A-Fa-f]{2})|\{([0-9A-Fa-f]+)\})")
 _BAD_ESCAPE = re.compile(r"\\(?:x\{[0-9A-Fa-f]*|x[0-9A-Fa-f]?|).?", re.DOTALL)
 _CONTROL = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
-_PLACES = {
-    "A": Place.TEXT_START,
-    "z": Place.TEXT_END,
-    "b": Place.WORD_BOUNDARY,
-    "B": Place.NO_WORD_BOUNDARY,
+_ASSERTIONS = {
+    "A": Assertion.TEXT_START,
+    "z": Assertion.TEXT_END,
+    "b": Assertion.WORD_BOUNDARY,
+    "B": Assertion.NO_WORD_BOUNDARY,
 }
 
 
 class _Group:
-    """An open group: the branches that are complete, and the one that is being read."""
+    """A group that is being parsed, with its completed alternatives and the current one."""
 
     __slots__ = ("branches", "flags_outside", "sequence")
 
@@ -62,7 +70,7 @@ class _Group:
 
 
 def parse(pattern: str) -> Node:
-    """The tree of `pattern`; raises `PatternError`."""
+    """Parse `pattern` into a syntax tree. Raises `PatternError` if it is invalid."""
     return _Parser(pattern).parse()
 
 
@@ -73,7 +81,7 @@ class _Parser:
         self._flags: frozenset[str] = frozenset()
         self._groups = [_Group(self._flags)]
         self._names: set[str] = set()
-        # Where the repetition before this place began, -1 if there was none.
+        # The position of the immediately preceding repetition operator, or -1 if there is none.
         self._repetition_at = -1
 
     def parse(self) -> Node:
@@ -83,7 +91,8 @@ class _Parser:
             if character in "*+?" or (character == "{" and _BOUNDS.match(pattern, self._at)):
                 self._repeat()
                 continue
-            # RE2/J takes a brace that bounds nothing for itself, but allows no operator behind it.
+            # RE2/J treats a brace that starts no count as a literal, but rejects a repetition
+            # operator after it.
             self._repetition_at = self._at if character == "{" else -1
             if character == "(":
                 self._open()
@@ -99,7 +108,7 @@ class _Parser:
         return self._groups[0].close()
 
     def _add_one(self, character: str) -> None:
-        """What stands for one character, or for a place."""
+        """Parse one element that matches a single character or a zero-width condition."""
         sequence = self._groups[-1].sequence
         if character == "[":
             sequence.append(Character(self._bracket()))
@@ -111,9 +120,13 @@ class _Parser:
         if character == ".":
             sequence.append(Character(self._any()))
         elif character == "^":
-            sequence.append(At(Place.LINE_START if "m" in self._flags else Place.TEXT_START))
+            sequence.append(
+                Anchor(Assertion.LINE_START if "m" in self._flags else Assertion.TEXT_START)
+            )
         elif character == "$":
-            sequence.append(At(Place.LINE_END if "m" in self._flags else Place.TEXT_END))
+            sequence.append(
+                Anchor(Assertion.LINE_END if "m" in self._flags else Assertion.TEXT_END)
+            )
         else:
             sequence.append(self._literal(character))
 
@@ -133,12 +146,12 @@ class _Parser:
                 self._at = set_flags.end()
                 self._flags = (flags | frozenset(on)) - frozenset(off or "")
                 if end == ")":
-                    return  # for the rest of the group that is open
+                    return  # The flags apply to the rest of the enclosing group.
             elif pattern.startswith(("(?P<", "(?<"), start):
                 raise PatternError("invalid named capture", pattern[start:])
             else:
                 where = _PERL_OPERATOR.match(pattern, start)
-                assert where is not None, "it begins with (?"
+                assert where is not None, "the group starts with (?"
                 raise PatternError("invalid or unsupported Perl syntax", where.group())
         else:
             self._at += 1
@@ -178,7 +191,7 @@ class _Parser:
             least = 1 if operator == "+" else 0
             most = 1 if operator == "?" else None
         if pattern.startswith("?", self._at):
-            self._at += 1  # takes as little as it can, which is the same to a whole name
+            self._at += 1  # A non-greedy operator makes no difference to a full match.
         if self._repetition_at >= 0:
             where = pattern[self._repetition_at : self._at]
             raise PatternError("invalid nested repetition operator", where)
@@ -202,9 +215,9 @@ class _Parser:
     def _escape(self, sequence: list[Node]) -> None:
         pattern, start = self._pattern, self._at
         letter = pattern[start + 1 : start + 2]
-        if letter in _PLACES and letter:
+        if letter in _ASSERTIONS and letter:
             self._at += 2
-            sequence.append(At(_PLACES[letter]))
+            sequence.append(Anchor(_ASSERTIONS[letter]))
         elif letter == "Q":
             end = pattern.find("\\E", start + 2)
             quoted = pattern[start + 2 : end if end >= 0 else None]
@@ -215,7 +228,9 @@ class _Parser:
             sequence.append(Character(found) if found else self._literal(self._one_escaped()))
 
     def _class_escape(self) -> CharacterSet | None:
-        r"""`\d`, `\pL` and the like, if one stands here."""
+        r"""Parse a class escape such as `\d` or `\pL`, or return None if there is none at this
+        position.
+        """
         pattern, start, fold = self._pattern, self._at, "i" in self._flags
         letter = pattern[start + 1 : start + 2]
         if letter in ("p", "P"):
@@ -236,7 +251,7 @@ class _Parser:
         return found
 
     def _one_escaped(self) -> str:
-        """The character that an escape stands for."""
+        """Parse an escape sequence and return the character that it represents."""
         pattern, start = self._pattern, self._at
         letter = pattern[start + 1 : start + 2]
         if not letter:
@@ -255,11 +270,11 @@ class _Parser:
             self._at += 2
             return _CONTROL.get(letter, letter)
         where = _BAD_ESCAPE.match(pattern, start)
-        assert where is not None, "it begins with a backslash"
+        assert where is not None, "the escape starts with a backslash"
         raise PatternError("invalid escape sequence", where.group())
 
     def _bracket(self) -> CharacterSet:
-        """`[…]`"""
+        """Parse a character class in square brackets."""
         pattern, start = self._pattern, self._at
         self._at += 1
         is_negated = pattern.startswith("^", self._at)

@@ -1,8 +1,10 @@
-"""The configs of groups (resource type 32) and of client-metrics subscriptions (type 16).
+"""Declares and validates the configs of groups and of client metrics subscriptions (KIP-714).
 
-A group's keys have their defaults and limits among the broker's: `consumer.session.timeout.ms` is
-`group.consumer.session.timeout.ms` by default and must lie between `group.consumer.min.session.…`
-and `group.consumer.max.session.…` (KIP-848, KIP-932, KIP-1071). Subscriptions are KIP-714's.
+A group's configs take their defaults and limits from broker keys (KIP-848, KIP-932, KIP-1071). For
+example, `consumer.session.timeout.ms` defaults to `group.consumer.session.timeout.ms`, and must lie
+between `group.consumer.min.session.timeout.ms` and `group.consumer.max.session.timeout.ms`.
+
+In the protocol, groups are config resource type 32 and subscriptions are type 16.
 """
 
 import re
@@ -16,48 +18,54 @@ from minikafka.server.settings.keys.accepted import read_table
 
 _GROUP_TABLE: Final = """\
 consumer.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this consumer group.
 consumer.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this consumer group send heartbeats.
 consumer.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this consumer group that has sent no heartbeat for this
+    long.
 share.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this share group.
 share.auto.offset.reset: string = latest
-    Where a share group begins: earliest, latest, or by_duration:PnDTnHnMn.nS before now.
+    Where a share group starts reading a partition for the first time: earliest, latest, or
+    by_duration:PnDTnHnMn.nS for that long ago.
 share.delivery.count.limit: int = 5, 2..
-    How often a record is offered before it is given up.
+    How many times a record is delivered to this share group before the broker gives up and archives
+    the record.
 share.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this share group send heartbeats.
 share.isolation.level: string = read_uncommitted, read_committed/read_uncommitted
-    Whether the group sees records of open and aborted transactions.
+    Whether the group receives records of open and aborted transactions (read_uncommitted) or not
+    (read_committed).
 share.partition.max.record.locks: int = 2000, 100..
-    Records of a partition that may be handed out at a time.
+    The maximum number of records per partition that can be in flight for this share group.
 share.record.lock.duration.ms: int = 30000, 1000..
-    How long a record is handed out before another member may have it.
+    How long a member of this share group holds a record before the record can be delivered again.
 share.renew.acknowledge.enable: boolean = true
-    Whether a member may hold a record for longer by renewing.
+    Whether a member can renew the lock on a record to process it for longer.
 share.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this share group that has sent no heartbeat for this long.
 streams.assignment.interval.ms: int = 1000, 0..
-    The shortest time between two assignments of the group.
+    The shortest time between two computations of the target assignment of this streams group.
 streams.heartbeat.interval.ms: int = 5000, 1..
-    How often a member is told to heartbeat.
+    How often the members of this streams group send heartbeats.
 streams.initial.rebalance.delay.ms: int = 3000, 0..
-    How long the first rebalance of an empty group waits for more members.
+    How long the coordinator waits for more members before the first rebalance of this streams
+    group.
 streams.num.standby.replicas: int = 0, 0..
-    Standby copies of each task.
+    The number of standby copies of each task in this streams group.
 streams.session.timeout.ms: int = 45000, 1..
-    A member that was not heard of for this long is removed.
+    The coordinator removes a member of this streams group that has sent no heartbeat for this long.
 """
 
 _METRICS_TABLE: Final = """\
 interval.ms: int = 300000
-    How often a matching client pushes its metrics.
+    How often a matching client pushes its metrics. The value must be between 100 and 3600000.
 match: list =
-    Which clients: NAME=PATTERN pairs, all of which must match.
+    The NAME=PATTERN pairs that select the clients of this subscription. A client must match all of
+    them.
 metrics: list =
-    Prefixes of the names of the metrics that are pushed. *: all.
+    The name prefixes of the metrics that the clients push. Use * for all metrics.
 """
 
 _MATCHABLE: Final = frozenset(
@@ -78,16 +86,18 @@ _DURATION: Final = re.compile(
 
 
 def offset_reset_reason(word: str) -> str | None:
-    """Why `word` is no place for a share group to begin, or None."""
+    """Return the reason why `word` is not a valid `share.auto.offset.reset`, or None if it is
+    valid.
+    """
     if word in ("earliest", "latest") or _DURATION.fullmatch(word):
         return None
     return "must be earliest, latest or by_duration:PnDTnHnMn.nS"
 
 
 def offset_reset_duration_ms(word: str) -> int:
-    """How far back `by_duration:…` reaches."""
+    """Return the duration of a valid `by_duration:…` value in milliseconds."""
     match = _DURATION.fullmatch(word)
-    assert match is not None, "it was checked when it was set"
+    assert match is not None, "the value was validated when it was set"
     units_ms = {1: 86_400_000, 3: 3_600_000, 4: 60_000, 5: 1000}
     total_ms = sum(float(match[n][:-1]) * unit_ms for n, unit_ms in units_ms.items() if match[n])
     return int(min(total_ms, 2**63))
@@ -95,24 +105,30 @@ def offset_reset_duration_ms(word: str) -> int:
 
 @cache
 def group_settings() -> dict[str, Setting[Any]]:
-    """Key → declaration of a group's configs; `synonyms` names the broker key of the default."""
-    declared = {made.key: made for made in read_table(_GROUP_TABLE)}
+    """Return the declarations of the group configs by key.
+
+    Each declaration's `synonyms` names the broker key that supplies the default, or the key itself
+    if there is none.
+    """
+    declared = {declaration.key: declaration for declaration in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason
-    for key, made in declared.items():
-        made.acted_upon = True
-        made.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
+    for key, declaration in declared.items():
+        declaration.acted_upon = True
+        declaration.synonyms = (f"group.{key}",) if find_setting(f"group.{key}") else (key,)
     return declared
 
 
 @cache
 def client_metrics_settings() -> dict[str, Setting[Any]]:
-    """Key → declaration of a subscription's configs."""
-    return {made.key: made for made in read_table(_METRICS_TABLE)}
+    """Return the declarations of the client metrics subscription configs by key."""
+    return {declaration.key: declaration for declaration in read_table(_METRICS_TABLE)}
 
 
 @cache
 def limits(key: str) -> tuple[str | None, str | None]:
-    """The broker keys that bound a group's `key` from below and above, where there are any."""
+    """Return the broker keys that set the minimum and maximum of a group config. Either can be
+    None.
+    """
     kind, _, rest = key.partition(".")
     bounds = (f"group.{kind}.{which}.{rest.removeprefix('num.')}" for which in ("min", "max"))
     low, high = (bound if find_setting(bound) else None for bound in bounds)
@@ -120,7 +136,7 @@ def limits(key: str) -> tuple[str | None, str | None]:
 
 
 def group_value(key: str, overrides: Mapping[str, str], broker: BrokerSettings) -> Any:
-    """The value in effect of a group's `key`."""
+    """Return the effective value of a group config: the group's override, or else the default."""
     declared = group_settings()[key]
     if key in overrides:
         return declared.parse(overrides[key])
@@ -129,7 +145,9 @@ def group_value(key: str, overrides: Mapping[str, str], broker: BrokerSettings) 
 
 
 def validate_group_configs(configs: Mapping[str, str], broker: BrokerSettings) -> None:
-    """SettingError when a group may not have `configs` under this broker's limits."""
+    """Raise SettingError if a group's configs are unknown, invalid or outside the
+    broker's limits.
+    """
     for key in configs:
         if key not in group_settings():
             raise SettingError(
@@ -153,7 +171,7 @@ def _out_of_limits(key: str, value: str | None, allowed: str) -> SettingError:
 
 
 def validate_client_metrics_configs(configs: Mapping[str, str]) -> None:
-    """SettingError when a subscription may not have `configs`."""
+    """Raise SettingError if the configs of a client metrics subscription are unknown or invalid."""
     for key, text in configs.items():
         declared = client_metrics_settings().get(key)
         if declared is None:

@@ -1,4 +1,6 @@
-"""The broker's log as events: its warnings, why it closes connections, or all of it."""
+"""Copies the broker's log to the event log: warnings and closed connections, or optionally every
+line.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +14,19 @@ from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.network import Network
 
 _LOG: Final = logging.getLogger("minikafka.broker")
-_OF_CONNECTIONS: Final = ("minikafka.network", "minikafka.security")
-_OF_QUEUES: Final = "minikafka.share"
-_ABOUT_A_PEER: Final = "%s:%d "
-"""How the lines of those packages begin when their first arguments are a peer's host and port."""
+_CONNECTION_LOGGERS: Final = ("minikafka.network", "minikafka.security")
+_SHARE_LOGGER: Final = "minikafka.share"
+_PEER_PREFIX: Final = "%s:%d "
+"""The prefix of the network and security log formats whose first arguments are a peer's host and
+port.
+"""
 
 
 class BrokerLog(logging.Handler):
-    """The handler of this process. Its level is WARN unless `minikafka.log.level` is given."""
+    """The logging handler of a node process.
+
+    The level is WARN unless `minikafka.log.level` is set.
+    """
 
     def __init__(self, events: EventLog, network: Network) -> None:
         super().__init__()
@@ -28,39 +35,45 @@ class BrokerLog(logging.Handler):
         self._is_whole = False
         logging.getLogger().addHandler(self)
         logging.getLogger("asyncio").setLevel(logging.WARNING)
-        for name in _OF_CONNECTIONS:
+        for name in _CONNECTION_LOGGERS:
             logging.getLogger(name).setLevel(logging.DEBUG)
-        logging.getLogger(_OF_QUEUES).setLevel(logging.INFO)
+        logging.getLogger(_SHARE_LOGGER).setLevel(logging.INFO)
         logging.captureWarnings(True)
 
     def show_all(self) -> None:
-        """Every line is an event, whatever the setting."""
+        """Record every log line as an event, regardless of `minikafka.log.level`."""
         self._is_whole = True
-        for name in (None, _OF_QUEUES):
+        for name in (None, _SHARE_LOGGER):
             logging.getLogger(name).setLevel(logging.DEBUG)
 
     def configure(self, settings: BrokerSettings) -> None:
-        """Take the level, and warn of settings as a broker's command does."""
+        """Apply the configured log level, and warn about ineffective settings as `minikafka-broker`
+        does.
+        """
         if "minikafka.log.level" in settings.originals and not self._is_whole:
             logging.getLogger().setLevel(settings.minikafka_log_level)
         if keys := settings.without_effect():
             _LOG.warning("without effect in this version: %s", ", ".join(keys))
 
     def format(self, record: logging.LogRecord) -> str:
-        """Names that clients have chosen stay text in a test's report."""
+        """Format a log record and escape unprintable characters, which clients can
+        put into names.
+        """
         shown = copy(record)
         shown.msg, shown.args = printable(record.getMessage()), None
         return super().format(shown)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """An event for a line about a client's connection or a queue, or of the level."""
+        """Add an event if the record concerns a client connection or a share group, or meets the
+        log level.
+        """
         relay = None
-        if record.name.startswith(_OF_CONNECTIONS) and str(record.msg).startswith(_ABOUT_A_PEER):
+        if record.name.startswith(_CONNECTION_LOGGERS) and str(record.msg).startswith(_PEER_PREFIX):
             relay = self._network.relay_at(tuple(record.args or ())[:2])
         if relay is not None:
             client = relay.client_id or "a client"
             self._events.add("connection", f"{client} at {self.format(record)}")
-        elif record.name == _OF_QUEUES:
+        elif record.name == _SHARE_LOGGER:
             self._events.add("queue", self.format(record))
         elif record.levelno >= logging.getLogger().level:
             self._events.add("log", self.format(record))

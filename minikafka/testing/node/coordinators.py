@@ -1,7 +1,7 @@
-"""The groups and transactions that a node coordinates.
+"""Test kit commands for the groups and transactions that a node coordinates.
 
-Changes are decisions like those of requests: they are appended to the coordinator's log, and hold
-after a failover. The decisions themselves are in `group_shard` and `transaction_shard`.
+Like the changes that requests make, these changes are appended to the coordinator's log, so they
+survive a failover. The operations on a single shard are in `group_shard` and `transaction_shard`.
 """
 
 from __future__ import annotations
@@ -33,70 +33,87 @@ _MODERN_HEARTBEATS: Final = (
     ApiKey.SHARE_GROUP_HEARTBEAT,
     ApiKey.STREAMS_GROUP_HEARTBEAT,
 )
-_OF_MEMBERS: Final = (ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP, ApiKey.HEARTBEAT, *_MODERN_HEARTBEATS)
-_SPEAKER_FIELDS: Final = {
-    **dict.fromkeys(_OF_MEMBERS, "member_id"),
+_MEMBERSHIP_APIS: Final = (
+    ApiKey.JOIN_GROUP,
+    ApiKey.SYNC_GROUP,
+    ApiKey.HEARTBEAT,
+    *_MODERN_HEARTBEATS,
+)
+_ID_FIELDS: Final = {
+    **dict.fromkeys(_MEMBERSHIP_APIS, "member_id"),
     ApiKey.INIT_PRODUCER_ID: "transactional_id",
     ApiKey.ADD_PARTITIONS_TO_TXN: "v3_and_below_transactional_id",
     ApiKey.END_TXN: "transactional_id",
 }
-_SPEAKERS_MAX: Final = 10_000
+_TRACKED_IDS_MAX: Final = 10_000
 _MARKER_POLLS: Final = 2000
 _MARKER_POLL_S: Final = 0.001
 
 
-class Presence:
-    """On which connection each member id and transactional id was last used."""
+class ConnectionTracker:
+    """Tracks the connection on which each member id and transactional id was last used."""
 
     def __init__(self) -> None:
-        self._speakers: dict[str, tuple[str, ClientConnection]] = {}
+        self._last_used: dict[str, tuple[str, ClientConnection]] = {}
 
     def filter(self, call: Call) -> None:
-        """Note who speaks."""
-        field = _SPEAKER_FIELDS.get(call.key)
+        """Record the client id and connection of a request that has a member id or transactional
+        id.
+        """
+        field = _ID_FIELDS.get(call.key)
         if field is not None and (name := getattr(call.request, field)):
-            self._speakers.pop(name, None)
-            self._speakers[name] = call.client_id, call.exchange.connection
-            if len(self._speakers) > _SPEAKERS_MAX:
-                del self._speakers[next(iter(self._speakers))]
+            self._last_used.pop(name, None)
+            self._last_used[name] = call.client_id, call.exchange.connection
+            if len(self._last_used) > _TRACKED_IDS_MAX:
+                del self._last_used[next(iter(self._last_used))]
 
     def client_id(self, name: str) -> str:
-        """Of the client that has last used this id here; empty if none has."""
-        return self._speakers[name][0] if name in self._speakers else ""
+        """Return the id of the client that last used this member or transactional id
+        here, or "".
+        """
+        return self._last_used[name][0] if name in self._last_used else ""
 
-    def has_left(self, name: str) -> bool:
-        """Whether that client's connection is closed."""
-        return name in self._speakers and self._speakers[name][1].closed
+    def is_disconnected(self, name: str) -> bool:
+        """Return whether the connection that last used this member or transactional
+        id is closed.
+        """
+        return name in self._last_used and self._last_used[name][1].closed
 
 
 class Groups:
-    """Methods raise NotReadyError while a shard is loading, or if the group's is elsewhere."""
+    """The commands for the groups that this node coordinates.
 
-    def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
+    Methods raise NotReadyError while a shard is loading, or if another node coordinates the group.
+    """
+
+    def __init__(
+        self, services: BrokerServices, connections: ConnectionTracker, events: EventLog
+    ) -> None:
         self._services = services
-        self._presence = presence
+        self._connections = connections
         self._events = events
         self._logged: dict[str, str] = {}
-        self._removed: deque[str] = deque(maxlen=_SPEAKERS_MAX)
+        self._removed: deque[str] = deque(maxlen=_TRACKED_IDS_MAX)
 
     def filter(self, call: Call) -> None:
-        """Log what a request about membership does to its group."""
-        if call.key in _OF_MEMBERS or call.key == ApiKey.LEAVE_GROUP:
+        """Arrange for the group's new state to be logged as an event after a membership request."""
+        if call.key in _MEMBERSHIP_APIS or call.key == ApiKey.LEAVE_GROUP:
             log = partial(self._log, call.request.group_id)
             call.observers.append(log)
-            if call.key == ApiKey.JOIN_GROUP:  # is answered only when the rebalance ends
+            # The response to JoinGroup is only sent when the rebalance completes.
+            if call.key == ApiKey.JOIN_GROUP:
                 self._services.loop.call_soon(log)
         if call.key in _MODERN_HEARTBEATS and call.request.member_id in self._removed:
             call.edits.append(_invite_to_rejoin)
 
     def describe(self, group: str) -> object:
-        """The fields of a `Group`, and the topics if it is a share group."""
+        """Return the fields of a `Group`, and the group's topics if it is a share group."""
         shard = self._shard(group)
         fields = (*shard.state_of(group), shard.members(group), shard.committed(group))
         return fields, shard.queue_topics(group)
 
     def queues_of(self, clients: Collection[str]) -> dict[str, list[str]]:
-        """The share groups in which these clients are members, with their topics."""
+        """Return the share groups that have one of `clients` as a member, each with its topics."""
         return {
             group: topics
             for shard, group, member in self._members()
@@ -104,11 +121,11 @@ class Groups:
         }
 
     def names(self) -> list[str]:
-        """The member ids, client ids and instance ids of all members."""
+        """Return the member ids, client ids and instance ids of all members."""
         return [name for _, _, member in self._members() for name in member.names]
 
     def offsets(self) -> dict[str, Any]:
-        """The committed offsets of all groups, for `restore`."""
+        """Return the committed offsets of all groups in the form that `restore` accepts."""
         return {key: each for shard in self._shards() for key, each in shard.offsets().items()}
 
     def require_loaded(self) -> None:
@@ -116,7 +133,10 @@ class Groups:
         self._shards()
 
     async def expel(self, group: str, name: str | None) -> None:
-        """Remove the members with this name, or all. Raises ValueError if there are none."""
+        """Remove the members with the id `name`, or all members if it is None.
+
+        Raises ValueError if no member matches.
+        """
         shard = self._shard(group)
         members = shard.members(group)
         chosen = [member for member in members if name is None or name in member.names]
@@ -129,9 +149,13 @@ class Groups:
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Shorten the sessions of the members that are named or have left."""
+        """Shorten by `by_ms` the sessions of members that have disconnected or are listed in
+        `silent`.
+        """
         for shard, group, member in list(self._members()):
-            is_silent = self._presence.has_left(member.member_id) or set(member.names) & set(silent)
+            is_silent = self._connections.is_disconnected(member.member_id) or set(
+                member.names
+            ) & set(silent)
             if is_silent and shard.shorten_session(group, member.member_id, by_ms):
                 self._events.add("group", f"{group}: {member.client_id} has timed out")
                 self._removed.append(member.member_id)
@@ -143,8 +167,11 @@ class Groups:
         queues: Mapping[str, Collection[TopicPartition]],
         keep: Collection[str],
     ) -> None:
-        """Remove all members but those of the clients in `keep`, and set all offsets. `queues` has
-        by share group the partitions that have a state."""
+        """Remove all members except those of the clients in `keep`, and replace all committed
+        offsets.
+
+        `queues` maps each share group to the partitions for which it has stored state.
+        """
         runtime = self._services.groups
         self._removed += (m.member_id for *_, m in self._members() if m.client_id not in keep)
         for shard in self._shards():
@@ -160,7 +187,7 @@ class Groups:
         try:
             text = self._shard(group).summary(group)
         except NotReadyError:
-            return  # the client is told so, which is logged as an error
+            return  # The client receives an error for the same reason, and that error is logged.
         if self._logged.get(group) != text:
             self._logged[group] = text
             self._events.add("group", text)
@@ -171,7 +198,7 @@ class Groups:
                 yield from ((shard, group, member) for member in shard.members(group))
 
     def _shards(self, group: str | None = None) -> list[GroupShard]:
-        # Like the coordinator itself, loaded with the first group: it would slow down the start.
+        # Imported with the first group, like the coordinator itself, to keep startup fast.
         from minikafka.testing.node.group_shard import GroupShard
 
         contexts = active_contexts(self._services.groups, group)
@@ -182,37 +209,54 @@ class Groups:
 
 
 class Transactions:
-    """Methods raise NotReadyError while a shard is loading, or if the id's is elsewhere."""
+    """The commands for the transactions that this node coordinates.
 
-    def __init__(self, services: BrokerServices, presence: Presence, events: EventLog) -> None:
+    Methods raise NotReadyError while a shard is loading, or if another node coordinates the
+    transactional id.
+    """
+
+    def __init__(
+        self, services: BrokerServices, connections: ConnectionTracker, events: EventLog
+    ) -> None:
         self._services = services
-        self._presence = presence
+        self._connections = connections
         self._events = events
 
     def names(self) -> list[str]:
-        """All transactional ids, and the ids of their clients."""
+        """Return all transactional ids and the client ids of their producers."""
         ids = [name for shard in self._shards() for name in shard.ids()]
-        return [*ids, *map(self._presence.client_id, ids)]
+        return [*ids, *map(self._connections.client_id, ids)]
 
     async def fence(self, transactional_id: str) -> None:
-        """Raises ValueError for an unknown id, KafkaError while its transaction is aborted."""
+        """Fence the producer that uses a transactional id.
+
+        Raises ValueError for an unknown id, and KafkaError while the open transaction is being
+        aborted.
+        """
         shard = self._shards(transactional_id)[0]
         shard.fence(transactional_id)
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Before the clock moves: abort what will have timed out, and spare the others."""
+        """Prepare the transactions for a clock jump of `by_ms`.
+
+        Transactions of disconnected or `silent` producers are aborted if they would time out. All
+        other transactions are extended.
+        """
         for shard in self._shards():
             for name in shard.ids():
-                is_named = name in silent or self._presence.client_id(name) in silent
-                if not (is_named or self._presence.has_left(name)):
+                is_named = name in silent or self._connections.client_id(name) in silent
+                if not (is_named or self._connections.is_disconnected(name)):
                     shard.keep_alive(name, by_ms)
                 elif shard.times_out_within(name, by_ms):
                     shard.abort(name)
                     self._events.add("time", f"the transaction of {name} has timed out")
 
     async def markers_written(self) -> bool:
-        """Wait until no transaction is ending; gives up, for a fault may be in the way."""
+        """Wait until no transaction is waiting for its markers, and return whether that happened.
+
+        The wait is limited, because a fault may prevent the markers from being written.
+        """
         for _ in range(_MARKER_POLLS):
             if not any(shard.is_ending() for shard in self._shards()):
                 return True
@@ -220,14 +264,16 @@ class Transactions:
         return False
 
     async def require_ended(self) -> None:
-        """Raise ClusterError if a transaction is open."""
+        """Raise ClusterError if a transaction is open, or NotReadyError if markers are still
+        pending.
+        """
         if names := [name for shard in self._shards() for name in shard.open_ids()]:
             raise ClusterError(f"transactions are still open: {', '.join(names)}")
         if not await self.markers_written():
-            raise NotReadyError("the markers of a transaction are not written yet")
+            raise NotReadyError("the markers of a transaction have not been written yet")
 
     async def abort_all(self, forget: bool) -> None:
-        """Abort all open transactions; with `forget`, remove all transactional ids too."""
+        """Abort all open transactions. If `forget` is true, also remove all transactional ids."""
         for shard in self._shards():
             for name in shard.open_ids():
                 shard.abort(name)
@@ -243,7 +289,11 @@ class Transactions:
 
 
 def _invite_to_rejoin(response: Any) -> None:
-    """For a member whose group has gone with it: GROUP_ID_NOT_FOUND is fatal to clients."""
+    """Replace GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID in a heartbeat response.
+
+    The test kit may delete a group along with its members. Clients treat the first error as fatal,
+    but rejoin after the second.
+    """
     if response.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
         response.error_code, response.error_message = ErrorCode.UNKNOWN_MEMBER_ID, None
 
@@ -251,7 +301,11 @@ def _invite_to_rejoin(response: Any) -> None:
 def active_contexts(
     runtime: CoordinatorRuntime[Any], key: str | None
 ) -> list[CoordinatorContext[Any]]:
-    """All that are led here, or the one of `key`. Raises NotReadyError."""
+    """Return the coordinator shards that this node leads, or only the shard of `key` if it is
+    given.
+
+    Raises NotReadyError if a shard is loading, or if the shard of `key` is on another node.
+    """
     found = list(runtime.contexts())
     if key is not None:
         name = f"{runtime.topic}-{runtime.partition_for(key)}"
@@ -259,5 +313,5 @@ def active_contexts(
         if not found:
             raise NotReadyError(f"the coordinator of {key} is moving")
     if not all(context.is_active for context in found):
-        raise NotReadyError(f"{runtime.topic} is loading")
+        raise NotReadyError(f"the coordinator is still loading {runtime.topic}")
     return found

@@ -1,8 +1,9 @@
-"""Where consumers are reading, and leading them back when a reset has replaced their log.
+"""Tracks the fetch positions of consumers, and rewinds them after a reset has replaced their log.
 
-A consumer that ignores leader epochs, such as aiokafka's, would go on at its old offset and skip
-the first records of the new log. Its first Fetch is answered OFFSET_OUT_OF_RANGE instead, and the
-ListOffsets that follows with the offset at which the reset left the log.
+A consumer that ignores leader epochs, such as aiokafka's, would continue at its old offset and skip
+the first records of the new log. To prevent that, the node answers the consumer's first Fetch with
+OFFSET_OUT_OF_RANGE. It then answers the following ListOffsets with the offset at which the restored
+log ends.
 """
 
 from __future__ import annotations
@@ -17,20 +18,20 @@ from minikafka.server.network.client_connection import ClientConnection
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.testing.ipc.shared_files import increment
 from minikafka.testing.ipc.specs import Rewind
-from minikafka.testing.node.call import Call, Place
+from minikafka.testing.node.call import Call, PartitionKey
 
 
 class _Reader:
-    """One connection: its fetch offsets, and the partitions whose offsets it has looked up."""
+    """The fetch offsets of one connection, and the partitions for which it has sent ListOffsets."""
 
     def __init__(self, client_id: str) -> None:
         self.client_id = client_id
-        self.offsets: dict[Place, int] = {}
-        self.looked_up: set[Place] = set()
+        self.offsets: dict[PartitionKey, int] = {}
+        self.looked_up: set[PartitionKey] = set()
 
 
 class Positions:
-    """The positions of the consumers that are connected to one node."""
+    """Tracks the fetch positions of the consumers that are connected to one node."""
 
     def __init__(self, replicas: ReplicaManager) -> None:
         self._replicas = replicas
@@ -38,25 +39,29 @@ class Positions:
         self._rewinds: list[Rewind] = []
         self._refused: list[Rewind] = []
 
-    def current(self) -> list[tuple[str, Place, int]]:
-        """(client id, partition, offset) of the last Fetch of each partition that is led here."""
+    def current(self) -> list[tuple[str, PartitionKey, int]]:
+        """Return (client id, partition, offset) for each consumer's last Fetch of a partition led
+        here.
+        """
         self._forget_closed()
         return [
-            (reader.client_id, place, offset)
+            (reader.client_id, topic_partition, offset)
             for reader in self._readers.values()
-            for place, offset in reader.offsets.items()
-            if self._leads(place)
+            for topic_partition, offset in reader.offsets.items()
+            if self._leads(topic_partition)
         ]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
-        """The topics in `replaced` have new logs, and these consumers must be led back."""
+        """Register the consumers to rewind, and discard the positions in the `replaced` topics."""
         self._rewinds, self._refused = [Rewind(*each) for each in rewinds], []
         for reader in self._readers.values():
             reader.looked_up.clear()
             reader.offsets = {p: at for p, at in reader.offsets.items() if p[0] not in replaced}
 
     def filter(self, call: Call) -> None:
-        """Follow Fetch and ListOffsets."""
+        """Record the offsets in Fetch and ListOffsets requests, and apply pending
+        rewinds to them.
+        """
         if call.key not in (ApiKey.FETCH, ApiKey.LIST_OFFSETS):
             return
         connection = call.exchange.connection
@@ -66,7 +71,11 @@ class Positions:
         if call.key == ApiKey.FETCH:
             self._fetch(call, self._readers[connection])
             return
-        asked = {place for place, entry in call.places() if entry.timestamp < 0}
+        asked = {
+            topic_partition
+            for topic_partition, entry in call.partition_entries()
+            if entry.timestamp < 0
+        }
         self._readers[connection].looked_up |= asked
         if self._refused:
             call.edits.append(partial(self._answer_offsets, call.client_id, asked))
@@ -77,41 +86,50 @@ class Positions:
             if call.is_refused:
                 return
         stale = {}
-        for place, entry in call.places():
-            if place not in reader.offsets and not self._leads(place):
+        for topic_partition, entry in call.partition_entries():
+            if topic_partition not in reader.offsets and not self._leads(topic_partition):
                 continue
-            if place not in reader.offsets and self._is_stale(reader, place, entry.fetch_offset):
-                stale[place] = entry
+            if topic_partition not in reader.offsets and self._is_stale(
+                reader, topic_partition, entry.fetch_offset
+            ):
+                stale[topic_partition] = entry
             else:
-                reader.offsets[place] = entry.fetch_offset
+                reader.offsets[topic_partition] = entry.fetch_offset
         if stale:
-            call.refuse_places(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
+            call.refuse_partitions(stale, ErrorCode.OFFSET_OUT_OF_RANGE)
 
-    def _is_stale(self, reader: _Reader, place: Place, offset: int) -> bool:
-        """Judge the first Fetch of a partition; it uses up one rewind of its client id."""
-        if place in reader.looked_up:
+    def _is_stale(self, reader: _Reader, topic_partition: PartitionKey, offset: int) -> bool:
+        """Return whether a consumer's first Fetch of a partition uses an offset from before the
+        reset.
+
+        The check uses up one pending rewind for the consumer's client id.
+        """
+        if topic_partition in reader.looked_up:
             return False
-        for each in _of(self._rewinds, reader.client_id, place):
+        for each in _rewinds_for(self._rewinds, reader.client_id, topic_partition):
             self._rewinds.remove(each)
-            if increment(each.counter) == 1:  # else it has come back to another node
+            # Otherwise the consumer has already fetched from another node.
+            if increment(each.counter) == 1:
                 is_stale = max(each.lowest, each.offset + 1) <= offset <= each.highest
                 if is_stale:
                     self._refused.append(each)
                 return is_stale
         return False
 
-    def _answer_offsets(self, client_id: str, asked: Collection[Place], response: Any) -> None:
+    def _answer_offsets(
+        self, client_id: str, asked: Collection[PartitionKey], response: Any
+    ) -> None:
         for topic in response.topics:
             for partition in topic.partitions:
-                place = (topic.name, partition.partition_index)
-                waiting = _of(self._refused, client_id, place)
-                if waiting and place in asked and not partition.error_code:
+                topic_partition = (topic.name, partition.partition_index)
+                waiting = _rewinds_for(self._refused, client_id, topic_partition)
+                if waiting and topic_partition in asked and not partition.error_code:
                     self._refused.remove(waiting[0])
                     partition.offset = waiting[0].offset
 
-    def _leads(self, place: Place) -> bool:
+    def _leads(self, topic_partition: PartitionKey) -> bool:
         try:
-            return self._replicas.partition(place[0], place[1] or 0).is_leader
+            return self._replicas.partition(topic_partition[0], topic_partition[1] or 0).is_leader
         except KafkaError:
             return False
 
@@ -119,5 +137,9 @@ class Positions:
         self._readers = {each: reader for each, reader in self._readers.items() if not each.closed}
 
 
-def _of(rewinds: Iterable[Rewind], client_id: str, place: Place) -> list[Rewind]:
-    return [each for each in rewinds if each.client == client_id and each.partition == place]
+def _rewinds_for(
+    rewinds: Iterable[Rewind], client_id: str, topic_partition: PartitionKey
+) -> list[Rewind]:
+    return [
+        each for each in rewinds if each.client == client_id and each.partition == topic_partition
+    ]

@@ -1,4 +1,4 @@
-"""Errors in place of responses, and responses that come late or never."""
+"""Applies request faults: error responses, delayed responses and dropped responses."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 
 class RequestFaults:
-    """The faults of one node, each with what it has to finish when it ends.
+    """The active request faults of one node, each with the responses that it is holding back.
 
-    `services` is set once they exist.
+    `services` is set once the broker has created its services.
     """
 
     def __init__(self, node: int) -> None:
@@ -29,7 +29,11 @@ class RequestFaults:
         self._faults: dict[RequestFault, dict[Call, Callable[[], None]]] = {}
 
     def set_faults(self, faults: Iterable[Any]) -> None:
-        """These `RequestFault`s hold from now on."""
+        """Replace the active faults with the given `RequestFault` tuples.
+
+        Responses that an ended fault delayed are sent, and connections whose response it dropped
+        are closed.
+        """
         own = [each for each in map(RequestFault._make, faults) if each.node in (None, self._node)]
         ended = self._faults
         begun = {fault.api_key for fault in own if fault not in ended}
@@ -43,7 +47,9 @@ class RequestFaults:
                 _finish(held, call)
 
     def candidates(self, call: Call) -> list[RequestFault]:
-        """The faults for this API and client that are not used up, oldest first."""
+        """Return the faults for this request's API and client whose count is not used up, oldest
+        first.
+        """
         return [
             fault
             for fault in self._faults
@@ -53,7 +59,9 @@ class RequestFaults:
         ]
 
     def filter(self, call: Call) -> None:
-        """Apply the faults that match. An error leaves nothing for later errors to match."""
+        """Apply the matching faults to a request. Once it is rejected, later error faults do not
+        count it.
+        """
         candidates = self.candidates(call)
         if candidates and call.key == ApiKey.FETCH:
             call.leave_fetch_session()
@@ -61,7 +69,9 @@ class RequestFaults:
                 return
         for fault in candidates:
             is_error = fault.action == "error"
-            if (is_error and call.is_refused) or not (self._matches(fault, call) and _takes(fault)):
+            if (is_error and call.is_refused) or not (
+                self._matches(fault, call) and _count_match(fault)
+            ):
                 continue
             if is_error:
                 self._refuse(fault, call)
@@ -77,7 +87,8 @@ class RequestFaults:
     def _refuse(self, fault: RequestFault, call: Call) -> None:
         code = ErrorCode(fault.error_code)
         if call.key == ApiKey.METADATA and code is not ErrorCode.REBOOTSTRAP_REQUIRED:
-            call.edits.append(partial(_fail_topics, fault))  # clients still need the brokers
+            # Clients still need the list of brokers.
+            call.edits.append(partial(_fail_topics, fault))
         elif call.key in (ApiKey.SHARE_FETCH, ApiKey.SHARE_ACKNOWLEDGE):
             from minikafka.testing.node.share_faults import refuse
 
@@ -85,7 +96,7 @@ class RequestFaults:
         elif fault.topic is None and fault.partition is None:
             call.refuse(code)
         else:
-            call.refuse_places(_selected(fault, call), code)
+            call.refuse_partitions(_selected(fault, call), code)
 
     def _hold(
         self, fault: RequestFault, call: Call, send: Callable[[bytes], None], data: bytes
@@ -107,8 +118,8 @@ def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
         held.pop(call)()
 
 
-def _takes(fault: RequestFault) -> bool:
-    """Count a match, and say whether it is one of those to be hit."""
+def _count_match(fault: RequestFault) -> bool:
+    """Count a matching request, and return whether the fault's `skip` and `limit` select it."""
     number = increment(fault.counter) - fault.skip
     return number > 0 and (fault.limit is None or number <= fault.limit)
 
@@ -116,7 +127,7 @@ def _takes(fault: RequestFault) -> bool:
 def _selected(fault: RequestFault, call: Call) -> dict[Any, Any]:
     return {
         (topic, partition): entry
-        for (topic, partition), entry in call.places()
+        for (topic, partition), entry in call.partition_entries()
         if fault.topic in (None, topic) and fault.partition in (None, partition)
     }
 

@@ -1,4 +1,4 @@
-"""The text of pytest's ini options and flags, as the arguments of `Cluster`."""
+"""Parses pytest's `minikafka_*` ini options and flags into arguments for `Cluster`."""
 
 from __future__ import annotations
 
@@ -11,18 +11,24 @@ _PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 
 
 class RunOptions(NamedTuple):
-    """The arguments of the run's `Cluster`, and by environment variable its value's template."""
+    """The `Cluster` arguments of the run, and the value template of each environment variable to
+    set.
+    """
 
     cluster: Mapping[str, Any]
     env: Mapping[str, str]
 
     @property
     def needs_no_fixture(self) -> bool:
-        """Whether tests can reach the cluster without asking for it."""
+        """Whether tests can reach the cluster without a fixture, through a variable or a fixed
+        port.
+        """
         return bool(self.env or self.cluster.get("port"))
 
     def variables(self, bootstrap: str) -> dict[str, str]:
-        """The environment that leads to the cluster at `bootstrap`."""
+        """Return the environment variables with their templates filled in for the cluster at
+        `bootstrap`.
+        """
         host, port = bootstrap.split(",")[0].split(":")
         parts = dict(zip(_ADDRESS_PARTS, (bootstrap, host, port), strict=True))
         return {
@@ -32,7 +38,10 @@ class RunOptions(NamedTuple):
 
 
 def parse_run_options(given: Mapping[str, Sequence[str]]) -> RunOptions:
-    """`given` has the lines of each option, without its prefix; a later line wins. ValueError."""
+    """Parse the lines of each option. The keys of `given` are option names without `minikafka_`.
+
+    A later line overrides an earlier one. Raises ValueError for an invalid line.
+    """
     values = {}
     for name, lines in given.items():
         try:
@@ -54,7 +63,7 @@ def _pairs(lines: Iterable[str]) -> dict[str, str]:
     for line in lines:
         key, equals, value = map(str.strip, line.partition("="))
         if not (key and equals):
-            raise ValueError(f"{line!r} is not KEY=VALUE")
+            raise ValueError(f"{line!r} does not have the form KEY=VALUE")
         pairs[key] = value
     return pairs
 
@@ -68,7 +77,7 @@ def _by_node(lines: Iterable[str]) -> dict[int, dict[str, str]]:
     for line in lines:
         found = re.fullmatch(r"(\d+)\s*:(.+)", line)
         if found is None:
-            raise ValueError(f"{line!r} is not NODE:KEY=VALUE")
+            raise ValueError(f"{line!r} does not have the form NODE:KEY=VALUE")
         nodes.setdefault(int(found[1]), {}).update(_pairs([found[2]]))
     return nodes
 
@@ -85,7 +94,7 @@ def _topics(lines: Iterable[str]) -> dict[str, dict[str, Any]]:
                 keywords = zip(("partitions", "replication_factor"), map(int, counts), strict=False)
                 topics[name] = dict(keywords)
             else:
-                raise ValueError(f"{word!r} is not NAME[:PARTITIONS[:REPLICAS]]")
+                raise ValueError(f"{word!r} does not have the form NAME[:PARTITIONS[:REPLICAS]]")
     return topics
 
 
@@ -95,9 +104,11 @@ def _templates(lines: Iterable[str]) -> dict[str, str]:
         templates |= _pairs([line]) if "=" in line else dict.fromkeys(line.split(), "{bootstrap}")
     for name, template in templates.items():
         if not re.fullmatch(r"[\w.-]+", name):
-            raise ValueError(f"{name!r} is not the name of a variable")
+            raise ValueError(f"{name!r} is not a valid name for an environment variable")
         if unknown := set(_PLACEHOLDER.findall(template)).difference(_ADDRESS_PARTS):
-            raise ValueError(f"{{{min(unknown)}}} is none of {{bootstrap}}, {{host}}, {{port}}")
+            raise ValueError(
+                f"unknown placeholder {{{min(unknown)}}}; use {{bootstrap}}, {{host}} or {{port}}"
+            )
     return templates
 
 

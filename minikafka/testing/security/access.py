@@ -1,4 +1,4 @@
-"""Who gets in and what each may do: the cluster's options, as its faults have changed them."""
+"""Applies a test cluster's passwords, certificates and ACLs, and the faults that change them."""
 
 from __future__ import annotations
 
@@ -8,18 +8,26 @@ from typing import TYPE_CHECKING, Any
 
 from minikafka.testing.active_faults import Undo
 from minikafka.testing.processes.nodes import Nodes
-from minikafka.testing.security.options import Acl, SecurityOptions, parse_rights, require_password
+from minikafka.testing.security.options import (
+    Acl,
+    SecurityOptions,
+    parse_permissions,
+    require_password,
+)
 
 if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
 
 Change = tuple[Callable[[], None], Undo]
-"""What begins a fault, and what ends it."""
+"""The function that starts a security fault, and the `Undo` that ends it."""
 
 
 class Access:
-    """Owns the changes in effect. The state of what one concerns is derived from all of them, so
-    they may overlap and end in any order. Methods raise ValueError for what the cluster lacks.
+    """Tracks the active security faults of a cluster.
+
+    Each password, ACL and certificate is recomputed from all active faults, so faults can overlap
+    and end in any order. Methods raise ValueError if the cluster does not use the security feature
+    in question.
     """
 
     def __init__(self, nodes: Nodes, keys: Keys | None) -> None:
@@ -32,7 +40,7 @@ class Access:
         self._renewal_count = 0
 
     def set_up(self) -> None:
-        """Put the passwords of SCRAM and the ACLs into the metadata of a new cluster."""
+        """Write the SCRAM credentials and the ACLs to the metadata of a new cluster."""
         if self._keys is not None:
             options = self._keys.options
             if options.kind.startswith("scram"):
@@ -41,13 +49,13 @@ class Access:
                 self._commit("security.set_acls", sorted(options.acls), ())
 
     def changed_password(self, user: str, password: str) -> Change:
-        """From the next login on."""
+        """Prepare a fault that changes a user's password for subsequent authentications."""
         options = self._options("passwords", "plain", "scram-sha-256", "scram-sha-512")
 
         def apply() -> None:
             passwords = {**options.passwords, **dict(self._passwords)}
             if options.kind == "plain":
-                assert self._keys is not None, "it has passwords"
+                assert self._keys is not None, "a cluster with passwords has keys"
                 self._commit("security.set_config", *self._keys.listener_jaas(passwords))
             else:
                 self._commit("security.set_scram", options.mechanism, {user: passwords[user]})
@@ -56,14 +64,16 @@ class Access:
         return _change(self._passwords, entry, apply)
 
     def revoked(self, user: str, rights: Iterable[str]) -> Change:
-        """Some of the user's rights, or all if none is named."""
+        """Prepare a fault that removes the given permissions from a user, or all if `rights` is
+        empty.
+        """
         options = self._keys and self._keys.options
         if not options or options.acls is None:
-            raise ValueError("this cluster has no rights: see the argument `security`")
+            raise ValueError("this cluster has no ACLs; add 'rights' to its `security` argument")
         own = {acl for acl in options.acls if acl.user == options.require_user(user)}
-        acls = tuple(parse_rights(user, rights) or own)
+        acls = tuple(parse_permissions(user, rights) or own)
         if not acls or not own.issuperset(acls):
-            raise ValueError(f"{user} was not given {', '.join(rights) or 'any right'}")
+            raise ValueError(f"{user} was not granted {', '.join(rights) or 'any permission'}")
 
         def apply() -> None:
             gone = {acl for each in self._revoked for acl in each}
@@ -72,26 +82,30 @@ class Access:
         return _change(self._revoked, acls, apply)
 
     def expired_certificate(self, user: str | None) -> Change:
-        """The brokers', or the one in a user's file."""
+        """Prepare a fault that expires a user's certificate, or the brokers' certificate if `user`
+        is None.
+        """
         keys = self._keys
         if keys is None or not keys.options.has_tls:
-            raise ValueError("this cluster has no certificates: see the argument `security`")
+            raise ValueError(
+                "this cluster has no certificates; enable TLS with its `security` argument"
+            )
         if user is not None:
             self._options("certificates of users", "mtls").require_user(user)
 
         def apply() -> None:
             keys.issue(user, is_expired=user in self._expired)
             self._renewal_count += 1
-            self._nodes.impose("listener.read_keys", self._renewal_count)
+            self._nodes.set_on_all("listener.read_keys", self._renewal_count)
 
         return _change(self._expired, user, apply)
 
     def expired_tokens(self) -> Change:
-        """Whichever is shown."""
+        """Prepare a fault that makes the brokers reject every OAuth token as expired."""
         self._options("tokens", "oauthbearer")
 
         def apply() -> None:
-            self._nodes.impose("listener.expire_tokens", bool(self._expired_tokens))
+            self._nodes.set_on_all("listener.expire_tokens", bool(self._expired_tokens))
 
         return _change(self._expired_tokens, None, apply)
 
@@ -103,7 +117,7 @@ class Access:
         return self._keys.options
 
     def _commit(self, command: str, *arguments: object) -> None:
-        self._nodes.spread(self._nodes.call_controller(command, *arguments))
+        self._nodes.wait_for_metadata(self._nodes.call_controller(command, *arguments))
 
 
 def _change(entries: list[Any], entry: object, apply: Callable[[], None]) -> Change:

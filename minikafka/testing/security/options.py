@@ -1,4 +1,4 @@
-"""The argument `security` of a cluster, checked and in one spelling."""
+"""Validates and normalizes the `security` argument of `Cluster`."""
 
 from __future__ import annotations
 
@@ -9,16 +9,20 @@ from typing import Any, Final, NamedTuple
 from minikafka.protocol.acls import CLUSTER_NAME, AclOperation, PatternType, ResourceType
 
 Security = str | Mapping[str, Any]
-"""One of `KINDS`; or a dict of `kind` and any of `tls`, `users` and `rights`."""
+"""A string from `KINDS`, or a dict with the key "kind" and optionally "tls", "users" and "rights".
+"""
 
 ADMIN: Final = "admin"
-"""A user that every cluster with logins has, and who may do everything."""
+"""The name of the super user that every cluster with authentication has."""
 KINDS: Final = ("tls", "mtls", "plain", "scram-sha-256", "scram-sha-512", "oauthbearer")
 _KEYS: Final = ("kind", "tls", "users", "rights")
 
 
 class Acl(NamedTuple):
-    """An operation that a user is allowed, in the codes of the wire."""
+    """An ACL that allows a user one operation on a resource.
+
+    The numbers are the protocol's codes.
+    """
 
     user: str
     operation: int
@@ -28,7 +32,9 @@ class Acl(NamedTuple):
 
 
 class SecurityOptions(NamedTuple):
-    """`passwords` has every user. With `acls` None there is no authorizer."""
+    """The normalized security options. `passwords` lists every user. If `acls` is None, there is no
+    authorizer.
+    """
 
     kind: str
     has_tls: bool
@@ -37,42 +43,46 @@ class SecurityOptions(NamedTuple):
 
     @property
     def mechanism(self) -> str | None:
-        """That of SASL, if there is one."""
+        """The SASL mechanism, or None if the cluster does not use SASL."""
         return None if self.kind in ("tls", "mtls") else self.kind.upper()
 
     @property
     def protocol(self) -> str:
-        """The security protocol, which also names the clients' listener."""
+        """The security protocol, which is also the name of the client listener."""
         if self.mechanism is None:
             return "SSL"
         return "SASL_SSL" if self.has_tls else "SASL_PLAINTEXT"
 
     def require_user(self, user: str) -> str:
-        """`user`, if it is one. Raises ValueError."""
+        """Return `user` if the cluster has that user, or else raise ValueError."""
         if user not in self.passwords:
-            raise ValueError(f"there is no user {user!r}; there are {list(self.passwords)}")
+            raise ValueError(f"there is no user {user!r}; the users are {list(self.passwords)}")
         return user
 
 
 def security_options(given: Security | None) -> SecurityOptions | None:
-    """Raises ValueError."""
+    """Parse the `security` argument of `Cluster`. Raises ValueError if it is invalid."""
     if given is None:
         return None
     fields: Mapping[str, Any] = given if isinstance(given, Mapping) else {"kind": given}
     if unknown := sorted(fields.keys() - _KEYS):
-        raise ValueError(f"security has no {unknown[0]!r}; it has {', '.join(_KEYS)}")
+        raise ValueError(
+            f"security has the unknown key {unknown[0]!r}; the valid keys are {', '.join(_KEYS)}"
+        )
     kind = str(fields.get("kind")).lower()
     kind = "scram-sha-512" if kind == "scram" else kind
     if kind not in KINDS:
-        raise ValueError(f"security is one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
+        raise ValueError(f"security must be one of {', '.join(KINDS)}, not {fields.get('kind')!r}")
     has_tls, rights = fields.get("tls", True), fields.get("rights")
     if not isinstance(has_tls, bool) or (kind in ("tls", "mtls") and not has_tls):
         raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
     if kind == "tls" and (fields.get("users") or rights is not None):
-        raise ValueError("security tls knows nobody by name: users and rights need mtls or a login")
+        raise ValueError(
+            "security tls does not authenticate users; 'users' and 'rights' need mtls or SASL"
+        )
     if not isinstance(rights, Mapping | None):
-        raise ValueError(f"rights wants a dict of lists by user, not {rights!r}")
-    acls = [acl for user, own in (rights or {}).items() for acl in parse_rights(user, own)]
+        raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")
+    acls = [acl for user, own in (rights or {}).items() for acl in parse_permissions(user, own)]
     passwords = _passwords(fields.get("users") or (), rights or ())
     return SecurityOptions(kind, has_tls, passwords, None if rights is None else frozenset(acls))
 
@@ -81,36 +91,38 @@ def _passwords(users: Iterable[Any], others: Iterable[Any]) -> dict[str, str]:
     names = [ADMIN, *_as_list(users), *others]
     for name in names:
         if not (isinstance(name, str) and re.fullmatch(r"\w[\w.-]{0,63}", name, re.ASCII)):
-            raise ValueError(f"a user's name has letters, digits, _, . and -, not {name!r}")
+            raise ValueError(
+                f"a user name must have 1 to 64 letters, digits, '_', '.' or '-', not {name!r}"
+            )
         if name == "ANONYMOUS":
-            raise ValueError("ANONYMOUS is what the nodes are to each other, and no user")
+            raise ValueError("the user name ANONYMOUS is reserved for connections between nodes")
     given = users if isinstance(users, Mapping) else {}
     return {name: require_password(given.get(name, f"{name}-secret")) for name in names}
 
 
 def require_password(password: object) -> str:
-    """`password`, if every client can send it. Raises ValueError."""
+    """Return `password` if it is a non-empty printable string, or else raise ValueError."""
     if not (isinstance(password, str) and password and password.isprintable()):
-        raise ValueError("a password is a text of printable characters")
+        raise ValueError("a password must be a non-empty string of printable characters")
     return password
 
 
-def parse_rights(user: str, rights: Iterable[str]) -> list[Acl]:
-    """Texts such as "read,write topic orders", "read group billing-*" or "describe cluster".
+def parse_permissions(user: str, rights: Iterable[str]) -> list[Acl]:
+    """Parse a user's permissions into ACLs. Raises ValueError for an invalid permission.
 
-    Raises ValueError.
+    Examples are "read,write topic orders", "read group billing-*" and "describe cluster".
     """
     if user == ADMIN:
-        raise ValueError(f"{ADMIN} is a super user, whose rights cannot be chosen")
-    return [acl for right in _as_list(rights) for acl in _parse_right(user, right)]
+        raise ValueError(f"{ADMIN} is a super user, so its permissions cannot be set")
+    return [acl for right in _as_list(rights) for acl in _parse_permission(user, right)]
 
 
-def _parse_right(user: str, right: str) -> list[Acl]:
+def _parse_permission(user: str, right: str) -> list[Acl]:
     words = str(right).split(maxsplit=2)
     if [word.lower() for word in words[1:]] == ["cluster"]:
         words.append(CLUSTER_NAME)
     if len(words) != 3:
-        raise ValueError(f'a right is such as "read,write topic orders", not {right!r}')
+        raise ValueError(f'a permission must look like "read,write topic orders", not {right!r}')
     resource, name = _code(ResourceType, words[1]), words[2]
     is_prefix = name.endswith("*") and name != "*"
     pattern = PatternType.PREFIXED if is_prefix else PatternType.LITERAL
@@ -124,7 +136,7 @@ def _code(kind: type[AclOperation] | type[ResourceType], word: str) -> int:
     wanted = re.sub("[-_]", "", word.lower())
     found = next((codes[name] for name in codes if name.replace("_", "") == wanted), None)
     if found is None:
-        raise ValueError(f"{word!r} in a right is none of {', '.join(codes)}")
+        raise ValueError(f"unknown word {word!r} in a permission; use one of {', '.join(codes)}")
     return found
 
 

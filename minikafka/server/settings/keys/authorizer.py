@@ -1,4 +1,4 @@
-"""Whether requests are judged by ACLs, and who stands above them (KIP-801)."""
+"""The settings that enable ACL authorization and define the super users (KIP-801)."""
 
 from typing import Final
 
@@ -9,45 +9,57 @@ STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAutho
 
 
 class AuthorizerSettings(Declared):
-    """They should be the same on all nodes of a cluster."""
+    """The authorizer's settings, which should be the same on all nodes of a cluster."""
 
     authorizer_class_name = setting(
         "authorizer.class.name",
         "",
         kind=STRING,
-        doc=f"{STANDARD_AUTHORIZER}: every request needs its rights. Empty: everybody may do "
-        "everything. Any other class ends the start.",
+        doc=f"Set this to {STANDARD_AUTHORIZER} to check every request against the ACLs. If it is "
+        "empty, all requests are allowed. With any other class the node fails at startup.",
     )
     super_users = setting(
         "super.users",
         "",
         kind=STRING,
         internal=True,
-        doc="Principals that the authorizer never refuses, separated by semicolons: "
-        "User:admin;User:broker. The nodes' own belong here.",
+        doc="The principals that are allowed everything, separated by semicolons, as in "
+        "User:admin;User:broker. Include the principals of the nodes themselves.",
     )
     allow_everyone_if_no_acl_found = setting(
         "allow.everyone.if.no.acl.found",
         False,
         kind=BOOLEAN,
         internal=True,
-        doc="Open to everybody the resources to which no ACL applies, whomever it names.",
+        doc="Whether every user may access a resource that has no ACLs for any user.",
     )
 
 
 def super_users(settings: AuthorizerSettings) -> frozenset[str]:
-    """Each as `User:name`. Commas do not separate, for the names of certificates have them."""
+    """Return the super users as `User:name` strings.
+
+    The separator is a semicolon, because the subject names of certificates contain commas.
+    """
     return frozenset(each.strip() for each in settings.super_users.split(";")) - {""}
 
 
 def require_known_authorizer(settings: AuthorizerSettings) -> None:
-    """SettingError for what a node must not start with. As in Kafka, tools may read such a file."""
+    """Raise SettingError if the authorizer class is unsupported or a super user has no principal
+    type.
+
+    This check runs only when a node starts. As in Kafka, tools can still read such a file.
+    """
     name = settings.authorizer_class_name
     if not name:
         return
     if name != STANDARD_AUTHORIZER:
-        reason = f"Java classes cannot be loaded here; the one authorizer is {STANDARD_AUTHORIZER}"
+        reason = (
+            "minikafka cannot load Java classes; the only supported authorizer is "
+            f"{STANDARD_AUTHORIZER}"
+        )
         raise SettingError("authorizer.class.name", name, reason)
     for user in sorted(super_users(settings)):
         if ":" not in user:
-            raise SettingError("super.users", user, f"a principal has a type, as in User:{user}")
+            raise SettingError(
+                "super.users", user, f"a principal must start with its type, as in User:{user}"
+            )
