@@ -1,7 +1,7 @@
-"""Records: batches as bytes with a header, and what is inside of them when somebody must look.
+"""Encoding, decoding and validation of Kafka record batches (message format v2).
 
-`batch` sees a record batch (message format v2) as 61 header bytes and a body it does not open: the
-leader patches offsets in place and the bytes travel on as the producer sent them. `validation` says
-what a leader accepts from a client. `record` and `builder` decode and encode single records,
-`compression` the bodies, `control` the records that Kafka writes for itself.
+`batch` reads and writes the 61-byte batch header without decoding the body. The leader sets the
+offsets in place and stores the rest of the batch as the producer sent it. `validation` checks the
+batches that clients produce. `record` decodes individual records and `builder` encodes them.
+`compression` implements the codecs, and `control` implements Kafka's internal control records.
 """

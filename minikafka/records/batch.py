@@ -1,4 +1,7 @@
-"""The record batch (message format v2) as bytes: a header of 61 bytes, and a body left closed.
+"""The binary layout of a record batch (message format v2), and functions that access its header.
+
+A batch has a 61-byte header, followed by the records. This module never decodes the records. The
+table shows the byte position and the type of each field:
 
     0  int64  base_offset             8  int32 batch_length (bytes after this field)
    12  int32  partition_leader_epoch 16  int8  magic        17  uint32 crc
@@ -7,8 +10,9 @@
    43  int64  producer_id            51  int16 producer_epoch   53  int32 base_sequence
    57  int32  record_count           61  records, compressed as one blob when a codec is set
 
-The CRC covers byte 21 to the end: base offset and leader epoch lie outside of it, so a leader
-stamps them into the bytes that the producer sent and appends those (KIP-98, KIP-101).
+The CRC covers everything from byte 21 to the end. It does not cover the base offset or the leader
+epoch, so the leader can write those two fields into the producer's bytes without recomputing the
+CRC (KIP-98, KIP-101).
 """
 
 from collections.abc import Iterator
@@ -21,7 +25,7 @@ from minikafka.records.errors import CorruptRecordError
 
 HEADER_BYTES = 61
 LOG_OVERHEAD_BYTES = 12
-"""Base offset and batch length: what precedes the bytes that batch_length counts."""
+"""The size of the base offset and batch length fields, which `batch_length` does not include."""
 MAGIC = 2
 
 BASE_OFFSET_AT = 0
@@ -61,14 +65,14 @@ INT64 = Struct(">q")
 HEADER = Struct(">qiibIhiqqqhii")
 HEADER_OUTSIDE_CRC = Struct(">qiibI")
 HEADER_INSIDE_CRC = Struct(">hiqqqhii")
-"""The header in two parts: up to the CRC, which leaves these out, and what it covers."""
+"""The header fields that the CRC covers. `HEADER_OUTSIDE_CRC` has the fields before them."""
 
 _MAX_SEQUENCE = 2**31 - 1
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
 
 
 class BatchHeader(NamedTuple):
-    """The header of one batch; `read_header` makes it with one `unpack_from`."""
+    """The decoded header of a record batch, as returned by `read_header`."""
 
     base_offset: int
     batch_length: int
@@ -78,7 +82,7 @@ class BatchHeader(NamedTuple):
     attributes: int
     last_offset_delta: int
     base_timestamp: int
-    """Timestamp of the first record, or the delete horizon when bit 6 is set (ms)."""
+    """The first record's timestamp in ms, or the delete horizon if attribute bit 6 is set."""
     max_timestamp: int
     producer_id: int
     producer_epoch: int
@@ -87,34 +91,40 @@ class BatchHeader(NamedTuple):
 
     @property
     def size_bytes(self) -> int:
-        """The whole batch, header included."""
+        """The size of the whole batch, including the header."""
         return self.batch_length + LOG_OVERHEAD_BYTES
 
     @property
     def last_offset(self) -> int:
-        """Offset of the last record; compaction may have removed it, the header keeps it."""
+        """The offset of the batch's last record, even if compaction has removed that record."""
         return self.base_offset + self.last_offset_delta
 
     @property
     def next_offset(self) -> int:
-        """The offset after this batch."""
+        """The first offset after this batch."""
         return self.base_offset + self.last_offset_delta + 1
 
     @property
     def last_sequence(self) -> int:
-        """Sequence of the last record; sequences wrap from 2^31-1 to 0. -1 without sequences."""
+        """The sequence number of the last record, or -1 if the batch has no sequence numbers.
+
+        Sequence numbers wrap around from 2^31-1 to 0.
+        """
         if self.base_sequence < 0:
             return NO_SEQUENCE
         return next_sequence(self.base_sequence, self.last_offset_delta)
 
     @property
     def codec(self) -> int:
-        """0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd; 5–7 mean nothing."""
+        """The compression codec: 0 is none, 1 gzip, 2 snappy, 3 lz4 and 4 zstd. 5-7 are invalid."""
         return self.attributes & CODEC_MASK
 
     @property
     def timestamp_type(self) -> int:
-        """0 CreateTime, 1 LogAppendTime (then max_timestamp is the time of every record)."""
+        """The timestamp type: 0 for CreateTime or 1 for LogAppendTime.
+
+        With LogAppendTime, `max_timestamp` is the timestamp of every record in the batch.
+        """
         return LOG_APPEND_TIME if self.attributes & TIMESTAMP_TYPE_BIT else CREATE_TIME
 
     @property
@@ -124,12 +134,12 @@ class BatchHeader(NamedTuple):
 
     @property
     def is_control(self) -> bool:
-        """Whether its records are Kafka's own (`minikafka.records.control`)."""
+        """Whether the batch contains control records (see `minikafka.records.control`)."""
         return bool(self.attributes & CONTROL_BIT)
 
     @property
     def has_delete_horizon(self) -> bool:
-        """Whether base_timestamp is the time from which tombstones may go (KIP-534)."""
+        """Whether `base_timestamp` is the time after which tombstones may be removed (KIP-534)."""
         return bool(self.attributes & DELETE_HORIZON_BIT)
 
 
@@ -139,12 +149,15 @@ _stamp = Struct(">qii").pack_into
 
 
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """The header at `position`, unchecked; 61 bytes must be there."""
+    """Decode the batch header at `position` without validating it.
+
+    The buffer must have at least 61 bytes from that position on.
+    """
     return _tuple_new(BatchHeader, unpack_header(buffer, position))
 
 
 def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
-    """The whole batch of this body and these fields, but for length, magic and CRC: they follow."""
+    """Encode a batch from a header and a body. Compute the length, magic and CRC fields."""
     checked = HEADER_INSIDE_CRC.pack(*header[5:])
     unchecked = HEADER_OUTSIDE_CRC.pack(
         header.base_offset,
@@ -157,36 +170,37 @@ def encode_batch(header: BatchHeader, body: Buffer) -> bytes:
 
 
 def next_sequence(sequence: int, increment: int) -> int:
-    """`sequence + increment` as sequences count: 2^31-1 is followed by 0."""
+    """Return `sequence + increment`, wrapping around from 2^31-1 to 0."""
     return (sequence + increment) & _MAX_SEQUENCE
 
 
 def assign_offsets(buffer: bytearray | memoryview, base_offset: int, leader_epoch: int) -> None:
-    """Stamp a leader's base offset and epoch into one whole batch; the CRC stays right."""
+    """Write the base offset and the leader epoch into a batch in place. The CRC stays valid."""
     _stamp(buffer, BASE_OFFSET_AT, base_offset, len(buffer) - LOG_OVERHEAD_BYTES, leader_epoch)
 
 
 def compute_crc(batch: Buffer) -> int:
-    """CRC-32C of one whole batch, of byte 21 to its end."""
+    """Return the CRC-32C of a batch, which covers everything from byte 21 to the end."""
     return crc32c(memoryview(batch)[ATTRIBUTES_AT:])
 
 
 def has_valid_crc(batch: Buffer) -> bool:
-    """Whether the stored CRC of one whole batch fits its bytes."""
+    """Return whether the CRC stored in a batch matches the batch's contents."""
     stored: int = UINT32.unpack_from(batch, CRC_AT)[0]
     return crc32c(memoryview(batch)[ATTRIBUTES_AT:]) == stored
 
 
 def rewrite_crc(batch: bytearray | memoryview) -> None:
-    """Store the CRC anew after a change behind byte 21."""
+    """Recompute the CRC of a modified batch and store it in the batch's header."""
     UINT32.pack_into(batch, CRC_AT, crc32c(memoryview(batch)[ATTRIBUTES_AT:]))
 
 
 def walk(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
-    """Each whole batch of `buffer` as (position, header), without looking at CRCs or bodies.
+    """Yield (position, header) for each complete batch in `buffer`, without checking CRCs or
+    bodies.
 
-    Stops at a truncated tail, which fetches may legally end with.
-    Raises CorruptRecordError on a length that no v2 batch has, or another magic.
+    A truncated batch at the end is ignored, because a fetch response may legally end with one.
+    Raises `CorruptRecordError` if a batch has an impossible length or is not in message format v2.
     """
     end = len(buffer)
     while end - position >= HEADER_BYTES:

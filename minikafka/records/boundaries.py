@@ -1,12 +1,14 @@
-"""Walks the record boundaries of a batch body: the part of validation that costs time.
+"""Checks the record boundaries in a batch body. This is the expensive part of validation.
 
-A record is: varint length, attributes (1 byte), varlong timestamp delta, varint offset delta,
-varint key length and key, varint value length and value, varint header count and headers; all
-varints zig-zag. A body is sound when the fields of each record fill its length exactly, and the
-records the body.
+A record consists of a varint length, one byte of attributes, a varlong timestamp delta, a varint
+offset delta, a varint key length and the key, a varint value length and the value, and a varint
+header count and the headers. All varints are zig-zag encoded. A body is well-formed if the fields
+of each record add up to exactly the record's length, and the records add up to exactly the body's
+length.
 
-`read_record` says what a sound record is. `walk_records` steps over the fields of the usual widths
-by tables, and asks `read_record` about every record in which that does not come out at its end.
+`read_record` is the reference parser. `walk_records` is a fast path that skips fields of common
+widths by table lookup. It falls back to `read_record` whenever the fields do not end where the
+record ends.
 """
 
 from itertools import repeat
@@ -22,40 +24,46 @@ from minikafka.records.varint import (
 )
 
 _COPY_UP_TO_BYTES = 16 << 20
-"""Bodies up to this size are copied to `bytes`, which is cheaper to index than a view; larger ones
-would double their memory."""
+"""Bodies up to this size are copied to `bytes`, which is faster to index than a memoryview.
 
-# By one byte of a length: how many bytes it stands for, the length's own included. What is not as
-# usual leads out of the body, to an IndexError.
+Larger bodies are not copied, because that would double their memory use.
+"""
+
+# These tables map each byte of a varint length to the number of bytes to skip, including the varint
+# itself. An unusual encoding maps to a position outside the body, which causes an IndexError.
 _NOWHERE = 1 << 40
 FIRST_OF_LENGTH = [_NOWHERE if b & 1 else 1 + (b >> 7) + (b & 0x7F) // 2 for b in range(256)]
 SECOND_OF_LENGTH = [b << 6 if b < 0x80 else _NOWHERE for b in range(256)]
-# Lengths of one byte; 0 for wider ones. A negative one is null, which a header's key must not be.
+# These tables handle one-byte lengths and map wider lengths to 0. A negative length means null,
+# which is not allowed for a header key.
 _FIELD = [0 if b >= 0x80 else 1 if b & 1 else 1 + b // 2 for b in range(256)]
 _HEADER_KEY = [_NOWHERE if b & 1 else _FIELD[b] for b in range(256)]
 _HEADER_COUNT = [-1 if b & 1 or b >= 0x80 else b // 2 for b in range(256)]
 
 
 class RecordParts(NamedTuple):
-    """Where the parts of one record lie in its body, and what its deltas are."""
+    """The positions of a record's fields within the batch body, and the record's deltas."""
 
     stop: int
     timestamp_delta: int
     offset_delta: int
     key_at: int
-    """Where the key length begins; so for value and headers."""
+    """The position of the key's length prefix. `value_at` and `headers_at` also point at a prefix.
+    """
     key_length: int
-    """Negative for null; so for the value."""
+    """The length of the key, or a negative number for null. The same applies to `value_length`."""
     value_at: int
     value_length: int
     headers_at: int
 
 
-def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C901, PLR0915 -- one loop: a call for each field would double its time
-    """Check that `body` holds exactly `count` sound records (at least one).
+# A function call for each field would double the running time.
+def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C901, PLR0915
+    """Check that `body` contains exactly `count` well-formed records. `count` must be at least 1.
 
-    Returns the largest and the smallest timestamp delta (ms), and whether a key is null. Offset
-    deltas may be anything, contents too. Raises MalformedRecordError.
+    Return the largest timestamp delta, the smallest timestamp delta (both in ms), and whether any
+    key is null. Offset deltas and record contents are not checked. Raises `MalformedRecordError`
+    for a malformed body.
     """
     end = len(body)
     data = body.tobytes() if type(body) is memoryview and end <= _COPY_UP_TO_BYTES else body
@@ -107,12 +115,12 @@ def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C9
 
 
 def _wide_field(data: Buffer, at: int) -> int:
-    """The bytes of a key or header whose length takes two."""
+    """Return the encoded size of a key or header field that has a two-byte length prefix."""
     return FIRST_OF_LENGTH[data[at]] + SECOND_OF_LENGTH[data[at + 1]]
 
 
 def offsets_in_order(data: Buffer, count: int) -> bool:
-    """Whether the offset deltas of a sound body of `count` records are 0, 1, 2 and so on."""
+    """Return whether the offset deltas of the `count` records in a valid body are 0, 1, 2, etc."""
     start = 0
     for index in range(count):
         length, at = read_varint(data, start)
@@ -128,9 +136,9 @@ def offsets_in_order(data: Buffer, count: int) -> bool:
 
 
 def read_record(data: Buffer, start: int) -> RecordParts:
-    """The record at `start`, whatever the widths of its varints.
+    """Parse the record at `start`, accepting varints of any width.
 
-    Raises MalformedRecordError when there is no sound one.
+    Raises `MalformedRecordError` if the record is malformed.
     """
     try:
         try:

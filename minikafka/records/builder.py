@@ -1,9 +1,9 @@
-"""Writes record batches.
+"""Encodes records and builds record batches.
 
-A record is encoded in two steps. Its payload (key, value and headers, with their lengths) does not
-depend on the batch, so a producer encodes it at once. What precedes it, the length and the deltas
-of timestamp and offset, is added when the batch is built. Most varints are small and come from a
-table. Measured: bench/sdk/produce.py.
+A record is encoded in two steps. The payload (key, value and headers, with their lengths) does not
+depend on the batch, so the producer encodes it immediately. The prefix (length, timestamp delta and
+offset delta) is added when the batch is built. Most varints are small and come from a lookup table.
+The benchmark is bench/sdk/produce.py.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,16 +29,19 @@ from minikafka.records.varint import NULL_LENGTH, TABLE, read_varint, varint
 
 Headers = Sequence[tuple[str, bytes | None]]
 RecordFields = tuple[int, bytes | None, bytes | None, Headers]
-"""(timestamp in ms, key, value, headers)."""
+"""The fields of a record: (timestamp in ms, key, value, headers)."""
 
 NO_HEADERS = varint(0)
-"""What `encode_headers` makes of none."""
+"""The encoding of an empty list of record headers."""
 _ATTRIBUTES = b"\x00"
 _IN_TABLE = len(TABLE)
 
 
 def encode_headers(headers: Headers) -> bytes:
-    """The end of a record. Raises UnicodeEncodeError for a name with a lone surrogate."""
+    """Encode the headers of a record.
+
+    Raises `UnicodeEncodeError` if a header name contains a lone surrogate.
+    """
     parts = [TABLE[size] if (size := len(headers)) < _IN_TABLE else varint(size)]
     for key, value in headers:
         name = key.encode()
@@ -52,7 +55,7 @@ def encode_headers(headers: Headers) -> bytes:
 
 
 def encode_payload(key: bytes | None, value: bytes | None, encoded_headers: bytes) -> bytes:
-    """A record from its key length on."""
+    """Encode the key, value and headers of a record, which is everything after the offset delta."""
     if key is None:
         key_length, key = NULL_LENGTH, b""
     else:
@@ -65,7 +68,7 @@ def encode_payload(key: bytes | None, value: bytes | None, encoded_headers: byte
 
 
 def key_and_value(payload: bytes) -> tuple[bytes | None, bytes | None]:
-    """What `encode_payload` was given."""
+    """Decode the key and the value from the result of `encode_payload`."""
     length, at = read_varint(payload, 0)
     key = None if length < 0 else payload[at : at + length]
     length, at = read_varint(payload, at + max(length, 0))
@@ -86,10 +89,10 @@ def build_batch(
     control: bool = False,
     append_time: int | None = None,
 ) -> bytes:
-    """One whole batch of at least one record, with consecutive offsets.
+    """Build a batch with consecutive offsets from one or more records.
 
-    With an `append_time` the batch has the timestamp type LogAppendTime and that time (ms).
-    Raises MissingExtraError for a codec without its package.
+    If `append_time` (in ms) is given, the batch gets that timestamp and the timestamp type
+    LogAppendTime. Raises `MissingExtraError` if the codec's package is not installed.
     """
     timestamps, payloads = [], []
     for timestamp, key, value, headers in records:
@@ -126,9 +129,10 @@ def build_batch_of_payloads(
     level: int | None = None,
     append_time: int | None = None,
 ) -> bytes:
-    """As `build_batch`, of a timestamp (ms) and an `encode_payload` for each record.
+    """Build a batch from the timestamps (in ms) and the `encode_payload` results of its records.
 
-    `attributes` are the batch's, with the codec; `producer` is (id, epoch, base sequence).
+    `attributes` is the attributes field of the batch, including the codec. `producer` is (producer
+    id, producer epoch, base sequence).
     """
     count = len(payloads)
     assert count, "a batch has at least one record"
@@ -150,7 +154,7 @@ def build_batch_of_payloads(
 
 
 def _join_records(timestamps: Sequence[int], payloads: Sequence[bytes]) -> bytes:
-    """The uncompressed body of a batch whose base timestamp is the first of `timestamps` (ms)."""
+    """Return an uncompressed batch body. The first timestamp (in ms) is the base timestamp."""
     parts: list[bytes] = []
     previous, start = None, b""
     for index, payload in enumerate(payloads):

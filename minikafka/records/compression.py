@@ -1,16 +1,19 @@
-"""The five codecs of a batch body, in the framings that Kafka reads and writes.
+"""Compresses and decompresses batch bodies in the formats that Kafka uses.
 
-gzip comes with Python. The others need the `[compression]` extra (cramjam for snappy and zstd, lz4
-for its frames), whose modules are imported when a batch first needs them.
+gzip is part of the standard library. The other codecs need the `[compression]` extra (cramjam for
+snappy and zstd, and the lz4 package). Those modules are imported when a batch first needs them.
 
-* gzip: reads members one after the other and ignores what follows them; writes one.
-* snappy: reads the xerial stream of snappy-java or one bare block; writes xerial, 32 KiB blocks.
-* lz4: reads one frame of independent blocks, of any block size and with any checksums, and refuses
-  linked blocks as Kafka does; writes 64 KiB blocks with no checksum but the header's. (A wrong
-  content checksum, which Kafka never looks at, is refused.)
-* zstd: reads frames one after the other, skippable ones too; writes one.
+* gzip: The decoder reads consecutive members and ignores trailing data. The encoder writes one
+  member.
+* snappy: The decoder reads snappy-java's xerial stream or a single raw block. The encoder writes a
+  xerial stream with 32 KiB blocks.
+* lz4: The decoder reads one frame of independent blocks, with any block size and any checksums.
+  Like Kafka, it rejects linked blocks. Unlike Kafka, it also rejects a wrong content checksum. The
+  encoder writes 64 KiB blocks with only the header checksum.
+* zstd: The decoder reads consecutive frames, including skippable frames. The encoder writes one
+  frame.
 
-Decompression never makes more than `limit_bytes` of output, whatever the input claims.
+Decompression never produces more than `limit_bytes` of output, whatever size the input declares.
 """
 
 import zlib
@@ -28,7 +31,7 @@ from minikafka.records.zstd_frames import largest_content
 
 
 class Codec(IntEnum):
-    """Bits 0–2 of a batch's attributes."""
+    """The compression codec, which is stored in bits 0 to 2 of a batch's attributes."""
 
     NONE = 0
     GZIP = 1
@@ -45,10 +48,10 @@ CODEC_NAMES = {
     "lz4": Codec.LZ4,
     "zstd": Codec.ZSTD,
 }
-"""Codecs by the names that producers (`compression.type`) and topics give them."""
+"""Maps the values of the producer and topic setting `compression.type` to codecs."""
 
 CODEC_MODULES = ("cramjam", "lz4.frame")
-"""What the `[compression]` extra installs."""
+"""The modules that the `[compression]` extra installs."""
 
 _GZIP_WINDOW_BITS = 31
 _GZIP_MAGIC = b"\x1f\x8b\x08"
@@ -68,9 +71,9 @@ _ZSTD_DEFAULT_LEVEL = 3
 
 
 def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
-    """`data` in the framing of `codec`; `level` as in Kafka's `compression.<codec>.level`.
+    """Compress `data` with `codec`. `level` corresponds to Kafka's `compression.<codec>.level`.
 
-    Raises MissingExtraError when the codec's package is not installed.
+    Raises `MissingExtraError` if the codec's package is not installed.
     """
     match codec:
         case Codec.NONE:
@@ -89,10 +92,11 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
 
 
 def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
-    """What `data` holds.
+    """Decompress `data` with `codec`.
 
-    Raises DecompressionLimitError when that is more than `limit_bytes`, CorruptRecordError when the
-    data is not in a framing that Kafka accepts or the codec unknown, MissingExtraError.
+    Raises `DecompressionLimitError` if the result would exceed `limit_bytes`, `CorruptRecordError`
+    if the codec is unknown or Kafka would not accept the data, and `MissingExtraError` if the
+    codec's package is not installed.
     """
     match codec:
         case Codec.NONE:
@@ -118,7 +122,7 @@ def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
     while True:
         member = zlib.decompressobj(_GZIP_WINDOW_BITS)
         try:
-            # One byte more than there is room for tells a full buffer from an overflow.
+            # Requesting one extra byte distinguishes reaching the limit from exceeding it.
             part = member.decompress(rest, room + 1)
         except zlib.error as error:
             raise CorruptRecordError(f"gzip: {error}") from error
@@ -161,13 +165,16 @@ def _decompress_snappy(data: Buffer, limit_bytes: int) -> bytes:
 
 
 def _is_xerial(view: memoryview, position: int) -> bool:
-    """Whether a stream header begins here; its version numbers are not looked at, as in Kafka."""
+    """Return whether a xerial stream header is at `position`. Like Kafka, ignore its version."""
     whole = len(view) - position >= len(_XERIAL_HEADER)
     return whole and view[position : position + len(_XERIAL_MAGIC)] == _XERIAL_MAGIC
 
 
 def _xerial_blocks(view: memoryview) -> list[memoryview]:
-    """The blocks of one or more xerial streams; a cut length at the end is ignored, as in Kafka."""
+    """Split one or more xerial streams into blocks.
+
+    Like Kafka, ignore a truncated length field at the end.
+    """
     blocks = []
     at = 0
     while len(view) - at >= _BLOCK_LENGTH.size:
@@ -185,7 +192,7 @@ def _xerial_blocks(view: memoryview) -> list[memoryview]:
 
 def _compress_lz4(data: Buffer, level: int | None) -> bytes:
     frame = _lz4_frame()
-    # Kafka's default level means its fast compressor, every other one the high compressor.
+    # In Kafka, the default level selects the fast compressor and all other levels select LZ4 HC.
     fast = level is None or level == _LZ4_DEFAULT_LEVEL
     compressed: bytes = frame.compress(
         data,

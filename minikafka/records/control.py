@@ -1,9 +1,12 @@
-"""Control records: what Kafka writes into a log for itself, in batches with the control bit.
+"""Encodes and decodes control records, the internal records that Kafka writes into a log.
 
-Their key is (int16 version, int16 type). They take offsets, are never compressed, and applications
-do not see them; a reader skips types that it does not know. Types 0 and 1 end a transaction in a
-partition, 2–6 belong to KRaft (`LeaderChangeMessage` and others in
-`minikafka.protocol.records.raft`, each encoded in version 0) and are bytes here.
+Control records are stored in batches that have the control bit set. Their key is (int16 version,
+int16 type). They occupy offsets, are never compressed, and are hidden from applications. Readers
+skip unknown types.
+
+Types 0 and 1 end a transaction in a partition. Types 2 to 6 belong to KRaft, and this module treats
+their values as opaque bytes. Their schemas (`LeaderChangeMessage` and others, all encoded in
+version 0) are in `minikafka.protocol.records.raft`.
 """
 
 from collections.abc import Iterable
@@ -22,7 +25,7 @@ _VERSION = 0
 
 
 class ControlType(IntEnum):
-    """The second field of a control record's key."""
+    """The type of a control record, which is the second field of the record's key."""
 
     ABORT = 0
     COMMIT = 1
@@ -34,21 +37,21 @@ class ControlType(IntEnum):
 
 
 class EndTransactionMarker(NamedTuple):
-    """How a transaction ended, and the epoch of the coordinator that says so."""
+    """The outcome of a transaction, and the epoch of the coordinator that wrote the marker."""
 
     committed: bool
     coordinator_epoch: int
 
 
 def encode_control_key(control_type: int) -> bytes:
-    """The key of a control record."""
     return _KEY.pack(_VERSION, control_type)
 
 
 def decode_control_key(key: Buffer | None) -> int:
-    """The type in a control record's key, of whatever version; it may be none of `ControlType`.
+    """Return the type from a control record's key, ignoring the key's version.
 
-    Raises CorruptRecordError.
+    The result is not necessarily a member of `ControlType`. Raises `CorruptRecordError` if the key
+    is missing or too short.
     """
     if key is None or len(key) < _KEY.size:
         raise CorruptRecordError("control record without a type in its key")
@@ -57,9 +60,9 @@ def decode_control_key(key: Buffer | None) -> int:
 
 
 def decode_end_transaction(key: Buffer | None, value: Buffer | None) -> EndTransactionMarker | None:
-    """The marker in a control record; None when the record is of another type.
+    """Decode a transaction marker. Return None if the control record has a different type.
 
-    Raises CorruptRecordError.
+    Raises `CorruptRecordError` if the key or the value is too short.
     """
     control_type = decode_control_key(key)
     if control_type not in (ControlType.ABORT, ControlType.COMMIT):
@@ -79,7 +82,10 @@ def end_transaction_batch(
     base_offset: int = 0,
     leader_epoch: int = NO_LEADER_EPOCH,
 ) -> bytes:
-    """The batch that ends a producer's transaction in a partition; it has no sequence."""
+    """Build the control batch that ends a producer's transaction in a partition.
+
+    The batch has no sequence number.
+    """
     control_type = ControlType.COMMIT if marker.committed else ControlType.ABORT
     value = _END_TRANSACTION.pack(_VERSION, marker.coordinator_epoch)
     return build_batch(
@@ -100,7 +106,7 @@ def control_batch(
     base_offset: int = 0,
     leader_epoch: int = NO_LEADER_EPOCH,
 ) -> bytes:
-    """A batch of KRaft's control records, given as (type, encoded value)."""
+    """Build a batch of KRaft control records from (type, encoded value) pairs."""
     return build_batch(
         [(timestamp_ms, encode_control_key(kind), value, ()) for kind, value in records],
         base_offset=base_offset,

@@ -1,8 +1,9 @@
-"""Rebuilds a produced batch in the codec that its topic demands.
+"""Recompresses a produced batch with the codec that the topic's `compression.type` requires.
 
-Kafka writes such a batch anew: offset deltas count up from 0 whatever the producer sent, the first
-record's timestamp is the base, the unknown bits of the attributes are gone.
-Producer id, epoch and sequence stay, so a retry is still recognised.
+Like Kafka, the broker rebuilds such a batch completely. Offset deltas are renumbered from 0, the
+first record's timestamp becomes the base timestamp, and unknown attribute bits are cleared. The
+producer id, epoch and sequence number are preserved, so that retries are still detected as
+duplicates.
 """
 
 from minikafka.protocol.errors import ErrorCode
@@ -31,11 +32,12 @@ from minikafka.records.varint import int64, read_varint, read_varlong, varint
 def convert(
     data: Buffer, header: BatchHeader, rules: ProduceRules, smallest: int, max_timestamp: int
 ) -> memoryview:
-    """A new batch of the records in `data`, a sound uncompressed body, in the topic's codec.
+    """Build a new batch in the topic's codec from `data`, a well-formed uncompressed body.
 
-    No record is older than `smallest`; `max_timestamp` goes into the header. Raises
-    InvalidRecordsError (-1) where Kafka's builder refuses what its validation let pass,
-    MissingExtraError.
+    `smallest` is a lower bound for the record timestamps, and `max_timestamp` is written to the new
+    header. Raises `InvalidRecordsError` with `UNKNOWN_SERVER_ERROR` for batches that pass Kafka's
+    validation but fail in its batch builder. Raises `MissingExtraError` if the codec's package is
+    not installed.
     """
     codec = rules.codec
     assert codec is not None, "a topic that keeps the producer's codec converts nothing"
@@ -75,7 +77,7 @@ def convert(
 
 
 def _check_producer(header: BatchHeader) -> None:
-    """What Kafka accepts as long as it need not write it itself."""
+    """Reject inconsistent producer fields, which Kafka only checks when it rebuilds a batch."""
     if header.producer_id == NO_PRODUCER_ID:
         refused = header.is_transactional
     else:
@@ -85,14 +87,15 @@ def _check_producer(header: BatchHeader) -> None:
 
 
 def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, int]:
-    """(the records with offset deltas from 0 on, the base timestamp their deltas refer to)."""
+    """Return the records with offset deltas numbered from 0, and their base timestamp."""
     if (
         smallest >= 0
         and header.timestamp_type != LOG_APPEND_TIME
         and offsets_in_order(data, header.record_count)
         and read_record(data, 0).timestamp_delta == 0
     ):
-        return data, header.base_timestamp  # nearly every producer writes them so
+        # Almost all producers already write their records this way.
+        return data, header.base_timestamp
     return _renumbered(data, header)
 
 

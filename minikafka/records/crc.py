@@ -1,10 +1,10 @@
 """CRC-32C (Castagnoli), the checksum of record batches and producer snapshots.
 
-The `crc32c` package asks `importlib.metadata` for its own version when it is imported, and that
-would add more than a tenth to a broker's start (ADR 16). So its extension module is loaded
-directly, and the package only where that fails.
+Importing the `crc32c` package looks up its version with `importlib.metadata`, which would add more
+than 10 % to the broker's startup time (ADR 16). This module therefore loads the extension module
+directly, and imports the package only as a fallback.
 
-The checksum takes 1.0 µs per 16 KiB and 50 µs per MiB, so nothing is gained by a thread.
+The checksum takes 1.0 µs per 16 KiB and 50 µs per MiB, so a worker thread would not help.
 """
 
 from importlib.machinery import PathFinder
@@ -15,14 +15,15 @@ from minikafka.protocol.types import Buffer
 
 
 class Crc32c(Protocol):
-    """`crc32c(data, crc)`: the checksum of `data`, continuing from `crc`."""
+    """A function that returns the checksum of `data`, continuing from the checksum `crc`."""
 
     def __call__(self, data: Buffer, crc: int = 0, /) -> int: ...
 
 
 def load_extension() -> Crc32c | None:
-    """The function of the extension module, without its package; None if it is not where it used
-    to be.
+    """Load the checksum function from the extension module without importing the `crc32c` package.
+
+    Return None if the extension module is not in its expected location.
     """
     package = PathFinder.find_spec("crc32c")
     if package is None or not package.submodule_search_locations:
@@ -36,7 +37,7 @@ def load_extension() -> Crc32c | None:
 
 
 def load_package() -> Crc32c:
-    """The function of the package, imported as usual."""
+    """Import the `crc32c` package normally and return its checksum function."""
     from crc32c import crc32c as packaged
 
     return cast(Crc32c, packaged)

@@ -1,4 +1,4 @@
-"""What can be wrong with records; each error names the code that Kafka answers with."""
+"""Exceptions for invalid records. Each carries the error code that Kafka returns in that case."""
 
 from collections.abc import Sequence
 
@@ -9,14 +9,14 @@ RecordErrors = Sequence[tuple[int, str | None]]
 
 
 class CorruptRecordError(KafkaError):
-    """Bytes that are no record batch, or whose CRC does not fit (2 CORRUPT_MESSAGE)."""
+    """The data is not a valid record batch, or its CRC does not match (`CORRUPT_MESSAGE`)."""
 
     def __init__(self, message: str = "") -> None:
         super().__init__(ErrorCode.CORRUPT_MESSAGE, message)
 
 
 class DecompressionLimitError(CorruptRecordError):
-    """Compressed data that grows beyond what the reader allows."""
+    """The decompressed data would be larger than the caller's limit."""
 
     def __init__(self, limit_bytes: int) -> None:
         super().__init__(f"compressed records exceed {limit_bytes} bytes when decompressed")
@@ -24,11 +24,12 @@ class DecompressionLimitError(CorruptRecordError):
 
 
 class InvalidRecordsError(KafkaError):
-    """A produce payload that a leader refuses.
+    """The leader rejects the records in a Produce request.
 
-    `message` and `record_errors`, (index of the record in its batch, text), are what Kafka answers
-    in `error_message` and `record_errors`: empty for most refusals. `before_log` is true when it
-    answers with `log_start_offset` -1 instead of the true one.
+    `message` and `record_errors` fill the `error_message` and `record_errors` fields of the
+    response, and are empty for most errors. Each record error is (index of the record in its batch,
+    text). `before_log` is true for errors where Kafka returns -1 as `log_start_offset` instead of
+    the real value.
     """
 
     def __init__(
@@ -40,14 +41,14 @@ class InvalidRecordsError(KafkaError):
         before_log: bool = False,
     ) -> None:
         super().__init__(code, message)
-        # Not the code's default text: Kafka answers null there.
+        # Do not fall back to the error code's default text, because Kafka returns null here.
         self.message = message
         self.record_errors: list[tuple[int, str | None]] = list(record_errors)
         self.before_log = before_log
 
 
 class MissingExtraError(KafkaError):
-    """A codec whose package is not installed (76 UNSUPPORTED_COMPRESSION_TYPE)."""
+    """The package for a compression codec is not installed (`UNSUPPORTED_COMPRESSION_TYPE`)."""
 
     def __init__(self, codec_name: str) -> None:
         super().__init__(

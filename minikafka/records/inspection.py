@@ -1,8 +1,8 @@
-"""Looks at the records of a produced batch one by one, to say what is wrong with which of them.
+"""Examines each record of a produced batch to report which records are invalid and why.
 
-`validation` comes here only when the walk over the boundaries has shown that something may be
-wrong: a timestamp outside of the topic's window, or a null key where the topic is compacted. The
-texts are Kafka's own: clients show them to users.
+`validation` uses this slow path only after its fast check has found a possible problem, such as a
+timestamp outside the topic's allowed range or a null key in a compacted topic. The error texts
+match Kafka's, because clients show them to users.
 """
 
 from collections.abc import Iterable, Iterator
@@ -29,11 +29,14 @@ from minikafka.records.varint import (
 
 _SHOWN_ERRORS = 3
 _MOST_RECORD_ERRORS = 10_000
-"""Kafka lists all; a compressed batch of a few kilobytes can hold millions."""
+"""The maximum number of record errors in a response.
+
+Kafka lists all errors, but a compressed batch of a few kilobytes can contain millions of records.
+"""
 
 
 def strict_records(data: Buffer, count: int) -> Iterator[RecordParts]:
-    """The records of a body that `boundaries.walk_records` has found sound."""
+    """Yield the records of a body that `boundaries.walk_records` has already validated."""
     start = 0
     for _ in range(count):
         parts = read_record(data, start)
@@ -42,9 +45,9 @@ def strict_records(data: Buffer, count: int) -> Iterator[RecordParts]:
 
 
 def lenient_records(data: Buffer, count: int) -> Iterator[RecordParts]:
-    """The records of decompressed data as Kafka skims them, which does not look at their lengths.
+    """Yield the records of a decompressed body, ignoring their length prefixes as Kafka does.
 
-    Raises MalformedRecordError when their fields run out of the data or leave some of it over.
+    Raises `MalformedRecordError` if the fields run past the end of the data or leave bytes unused.
     """
     at = 0
     try:
@@ -82,10 +85,11 @@ def inspect(
     topic_partition: str,
     skimmed: bool,
 ) -> tuple[int, bool]:
-    """(largest timestamp, whether the offset deltas count up from 0).
+    """Validate each record. Return the largest timestamp and whether offset deltas count up from 0.
 
-    `topic_partition` ("orders-0") and `skimmed` (Kafka would not read keys and values here) only
-    appear in texts. Raises InvalidRecordsError with an error for each record that is refused.
+    `topic_partition` (such as "orders-0") and `skimmed` only affect the error texts. `skimmed`
+    means that Kafka would not read the keys and values of this batch. Raises `InvalidRecordsError`
+    with one entry for each rejected record.
     """
     errors: list[tuple[int, str | None]] = []
     found = 0
@@ -121,17 +125,21 @@ def inspect(
 
 
 def out_of_window(timestamp: int, rules: ProduceRules, wall_ms: int) -> bool:
-    """Whether a timestamp lies too far in the past or the future, in Java's long arithmetic."""
+    """Return whether a timestamp is too far in the past or the future for the topic's settings.
+
+    The arithmetic overflows like Java's `long`, to match Kafka.
+    """
     age = int64(wall_ms - timestamp)
     return age > rules.before_max_ms or int64(-age) > rules.after_max_ms
 
 
 def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> bool:
-    """Whether the header of a compressed batch can be believed: it gives a largest timestamp that
-    is possible, and the topic would take all timestamps as far as it tells.
+    """Return whether the timestamps in a compressed batch's header can be used without
+    decompressing.
 
-    No time at all (-1, or 0), or one before the first record's, is what producers write that leave
-    the field out.
+    The header must have a plausible maximum timestamp, and its timestamps must be within the
+    topic's allowed range. Producers that do not fill in the maximum write -1, 0, or a time before
+    the first record's timestamp.
     """
     first, largest = header.base_timestamp, header.max_timestamp
     if header.attributes & TIMESTAMP_TYPE_BIT:
@@ -150,10 +158,10 @@ def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> 
 
 
 def time_without_records(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> int:
-    """The largest timestamp of a batch that cannot be opened and whose header is not to be
-    believed: the first record's if that is a time, NO_TIMESTAMP if not.
+    """Estimate the maximum timestamp of a batch with an unreliable header and an unavailable codec.
 
-    Raises InvalidRecordsError if the topic refuses what the header says.
+    Return the first record's timestamp if it is positive, and `NO_TIMESTAMP` otherwise. Raises
+    `InvalidRecordsError` if the topic does not allow the timestamps in the header.
     """
     first, largest = header.base_timestamp, header.max_timestamp
     if header.attributes & TIMESTAMP_TYPE_BIT or 0 < largest >= first:
@@ -173,7 +181,7 @@ def _out_of_range(timestamp: int, rules: ProduceRules, wall_ms: int) -> InvalidR
 def _refusal(
     code: ErrorCode, errors: list[tuple[int, str | None]], found: int
 ) -> InvalidRecordsError:
-    """The error of a batch of which `found` records are refused."""
+    """Build the exception for a batch in which `found` records were rejected."""
     if code == ErrorCode.INVALID_TIMESTAMP:
         summary = "One or more records have been rejected due to invalid timestamp"
     else:

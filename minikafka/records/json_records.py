@@ -1,13 +1,14 @@
-"""Records as JSON objects: what `consume --json` writes, `produce --json` reads them back.
+"""The JSON format for records that `consume --json` writes and `produce --json` reads.
 
     {"topic": "orders", "partition": 0, "offset": 5, "timestamp": 1760000000000,
      "key": "k", "value": "text", "headers": [["trace", "1"], ["raw", {"base64": "/w=="}]]}
 
-A key, value or header value is a string when it is UTF-8 and null when it is null; other bytes are
-`{"base64": "…"}`. A header's value is never left out, names may repeat.
+A key, value or header value is written as a string if it is valid UTF-8, as null if it is null, and
+as `{"base64": "…"}` otherwise. Every header has a value, and header names may repeat.
 
-What `kcat -J` prints is read too. It has `payload` and `ts`, its headers in one flat list, and in
-its strings the bytes as they are, UTF-8 or not.
+The parser also accepts the output of `kcat -J`. That format uses the fields `payload` and `ts`,
+puts all header names and values in one flat list, and writes raw bytes into strings even if they
+are not valid UTF-8.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ Json = dict[str, Any]
 
 
 class Line(NamedTuple):
-    """A record to be produced; None for what the line does not say."""
+    """A record parsed from one input line. Fields that the line does not specify are None."""
 
     value: bytes | None
     key: bytes | None = None
@@ -30,11 +31,11 @@ class Line(NamedTuple):
     timestamp_ms: int | None = None
     topic: str | None = None
     is_copy: bool = False
-    """Whether topic and partition only say where the record was read."""
+    """Whether `topic` and `partition` describe the record's origin rather than its destination."""
 
 
 def bytes_json(data: bytes | None) -> Any:
-    """A string, null, or {"base64": …}."""
+    """Convert bytes to a JSON value: a string for UTF-8, null for None, or else {"base64": …}."""
     if data is None:
         return None
     try:
@@ -44,7 +45,7 @@ def bytes_json(data: bytes | None) -> Any:
 
 
 def bytes_fields(name: str, data: bytes | None) -> Json:
-    """One field of an object."""
+    """Return a JSON object with the single field `name`, whose value is the encoded `data`."""
     return {name: bytes_json(data)}
 
 
@@ -57,7 +58,7 @@ def record_json(
     value: bytes | None,
     headers: tuple[tuple[str, bytes | None], ...],
 ) -> str:
-    """One record as one line of JSON, without the newline."""
+    """Format a record as one line of JSON, without a trailing newline."""
     return json.dumps(
         {
             "topic": topic,
@@ -73,7 +74,7 @@ def record_json(
 
 
 def parse_record(text: bytes) -> Line:
-    """A line of `produce --json`. ValueError with what is wrong."""
+    """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
     if b"\0" in text:
         raise ValueError("holds a NUL: JSON is read as UTF-8, not as UTF-16")
     found = json.loads(text.decode("utf-8-sig", "surrogateescape"))

@@ -1,7 +1,7 @@
-"""Single records: what is inside of a batch body.
+"""Decodes the individual records in a batch body.
 
-A broker that serves data never comes here; the coordinators, the metadata log and consumers do.
-Measured: bench/sdk/consume.py.
+Consumers, the coordinators and the metadata log use this module. The broker does not need it to
+serve produce and fetch requests. The benchmark is bench/sdk/consume.py.
 """
 
 from typing import Any, NamedTuple, TypeVar
@@ -28,14 +28,15 @@ from minikafka.records.varint import (
 R = TypeVar("R", bound=tuple[Any, ...])
 
 Headers = tuple[tuple[str, bytes | None], ...]
-"""Header keys may repeat and be empty; values may be None."""
+"""The headers of a record. Keys may be empty or repeated, and values may be None."""
 
 DECOMPRESSED_LIMIT_BYTES = 1 << 30
 _NO_HEADERS: Headers = ()
 
-# Varints of one byte, and of two where those are common, are read in place, and in CPython a
-# lookup is faster than shifts. `ONE_BYTE[a]` is the varint of the one byte a, and
-# `FIRST_BYTE[a] + SECOND_BYTE[b]` that of the two bytes a, b. Negative means: another form.
+# One-byte varints and common two-byte varints are decoded inline by table lookup, which is faster
+# than shifting in CPython. `ONE_BYTE[a]` is the value of the single byte a, and
+# `FIRST_BYTE[a] + SECOND_BYTE[b]` is the value of the bytes a, b. A negative result means that the
+# varint has a different form.
 _OTHER = -(1 << 20)
 ONE_BYTE = tuple(_OTHER if byte & 0x81 else byte >> 1 for byte in range(256))
 FIRST_BYTE = (_OTHER,) * 128 + ONE_BYTE[:128]
@@ -44,7 +45,7 @@ _NULL = NULL_LENGTH[0]
 
 
 class Record(NamedTuple):
-    """One record as an application sees it; timestamp in ms."""
+    """A decoded record. The timestamp is in milliseconds."""
 
     offset: int
     timestamp: int
@@ -56,12 +57,15 @@ class Record(NamedTuple):
 def decode_records(
     batch: Buffer, limit_bytes: int = DECOMPRESSED_LIMIT_BYTES, *, limit_count: int | None = None
 ) -> list[Record]:
-    """The records of one whole batch, control records too; its CRC is not looked at.
+    """Decode all records of a batch, including control records, without checking the CRC.
 
-    `limit_bytes` bounds the decompressed body, and `limit_count` its records and headers together,
-    which take up to thirty times their bytes as objects. Raises CorruptRecordError
-    (DecompressionLimitError), also when the batch does not hold what its header promises, and
-    MissingExtraError.
+    `limit_bytes` limits the size of the decompressed body. `limit_count` limits the total number of
+    records and headers, because Python objects need up to 30 times as much memory as the encoded
+    data.
+
+    Raises `CorruptRecordError` if the body does not match the header or a limit is exceeded
+    (`DecompressionLimitError` for `limit_bytes`). Raises `MissingExtraError` if the codec's package
+    is not installed.
     """
     return decode_records_as(Record, (), batch, limit_bytes, limit_count)
 
@@ -73,7 +77,10 @@ def decode_records_as(
     limit_bytes: int = DECOMPRESSED_LIMIT_BYTES,
     limit_count: int | None = None,
 ) -> list[R]:
-    """As `decode_records`, into named tuples that have `prefix` before the fields of `Record`."""
+    """Decode a batch like `decode_records`, but return named tuples of type `kind`.
+
+    Each tuple contains the values in `prefix`, followed by the fields of `Record`.
+    """
     if len(batch) < HEADER_BYTES:
         raise CorruptRecordError("batch without a whole header")
     header = read_header(batch)
@@ -93,8 +100,11 @@ def decode_records_as(
 
 
 def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
-    """Whether a body has more records and headers than this. MalformedRecordError, IndexError."""
-    if len(data) <= 2 * limit:  # the smallest of them, a header, has two bytes
+    """Return whether the total number of records and headers in a body exceeds `limit`.
+
+    Raises `MalformedRecordError` or `IndexError` if the body is malformed.
+    """
+    if len(data) <= 2 * limit:  # Every record or header takes at least two bytes.
         return False
     count, start = record_count, 0
     for _ in range(record_count):
@@ -111,10 +121,10 @@ def _holds_more(data: bytes, record_count: int, limit: int) -> bool:
     return count > limit
 
 
-def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much as a field
+def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as decoding a field.
     kind: type[R], prefix: tuple[object, ...], data: bytes, header: BatchHeader
 ) -> list[R]:
-    """The records of a decompressed body. Raises MalformedRecordError, IndexError."""
+    """Decode an uncompressed body. Raises `MalformedRecordError` or `IndexError` if invalid."""
     records: list[R] = []
     new, short, low, high = tuple.__new__, ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     base_offset, base_timestamp = header.base_offset, header.base_timestamp
@@ -170,7 +180,7 @@ def _decode(  # noqa: C901, PLR0915 -- one loop on purpose: a call costs as much
                 content = data[at + 1 : (at := at + (length + 1))]
             else:
                 content, at = read_bytes(data, at)
-            # As in Kafka's clients, bytes that are no UTF-8 become U+FFFD.
+            # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
             headers.append((name.decode("utf-8", "replace"), content))
         if at != stop:
             raise MalformedRecordError("record whose fields do not fill its length")
@@ -191,6 +201,6 @@ def _read_header_count(data: bytes, position: int) -> tuple[int, int]:
 
 
 def read_bytes(data: bytes, position: int) -> tuple[bytes | None, int]:
-    """(a key or value, next position), whatever its length."""
+    """Read a length-prefixed key or value. Return the bytes (None for null) and their end."""
     length, at = read_varint(data, position)
     return (None, at) if length < 0 else (data[at : at + length], at + length)

@@ -1,8 +1,9 @@
-"""Spares the walk over bare values of one size, which is all that load generators send (ADR 26).
+"""A validation fast path for batches of equally sized values without keys or headers (ADR 26).
 
-Such a body equals a model in every byte but for the values and timestamps. Byte j of all its
-records is one strided slice, so a few slices compare them all. Nothing is refused here: whatever
-differs from the model is for `boundaries.walk_records` to judge.
+Load generators send only such batches. Apart from the values and timestamps, the body of such a
+batch is identical to a template. One strided slice extracts the same byte from every record, so a
+few slices are enough to compare the whole body with the template. This module never rejects a
+batch. A body that differs from the template is checked by `boundaries.walk_records`.
 """
 
 from collections.abc import Callable
@@ -19,11 +20,15 @@ _LEAST_RECORD_BYTES = 7
 _DELTA = [(byte >> 1) ^ -(byte & 1) for byte in range(0x80)]
 
 _Model = tuple[Callable[[bytes], object], object, list[slice]]
-"""What cuts the structure out of a body, what that must be, and where the timestamps lie."""
+"""A template for a batch body.
+
+It consists of a function that extracts the structural bytes from a body, the expected result of
+that function, and the slices that contain the timestamp deltas.
+"""
 
 
 def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
-    """What `walk_records` would return; None unless the body equals a model."""
+    """Return the same result as `walk_records` if the body matches a template, or else None."""
     if not _FEWEST_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) < count * _LEAST_RECORD_BYTES:
         return None
     size = FIRST_OF_LENGTH[body[0]] + (SECOND_OF_LENGTH[body[1]] if body[0] >= 0x80 else 0)
@@ -41,7 +46,10 @@ def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
 
 @lru_cache(maxsize=256)
 def _model(size: int, count: int) -> _Model | None:
-    """Of `count` records of which the first has `size` bytes; None if no value gives that size."""
+    """Build the template for `count` records, of which the first is `size` bytes long.
+
+    Return None if no value length results in such records.
+    """
     lengths = range(max(size - _LEAST_RECORD_BYTES - 2, 0), size)
     value_bytes = next((each for each in lengths if len(_record(0, each)) == size), None)
     if value_bytes is None:
@@ -49,7 +57,7 @@ def _model(size: int, count: int) -> _Model | None:
     body = bytearray()
     columns: list[slice] = []
     stamp_columns: list[slice] = []
-    # From offset 64 on, records are a byte longer.
+    # From offset delta 64 on, each record is one byte longer.
     for offsets in (range(count)[:_ONE_BYTE_OFFSETS], range(_ONE_BYTE_OFFSETS, count)):
         if not offsets:
             break
@@ -57,7 +65,7 @@ def _model(size: int, count: int) -> _Model | None:
         body += b"".join([_record(offset, value_bytes) for offset in offsets])
         parts = read_record(body, start)
         if parts.stop - start != size + (start > 0):
-            return None  # its length has become wider, too
+            return None  # The record's length prefix has also grown by a byte.
         stamp_at = parts.key_at - len(varint(offsets[0])) - 1
         for at in (*range(start, parts.headers_at - value_bytes), parts.headers_at):
             column = slice(at, len(body), parts.stop - start)

@@ -1,4 +1,4 @@
-"""What a topic's settings say about produced batches."""
+"""The topic settings that control how produced batches are validated."""
 
 from minikafka.records.batch import CREATE_TIME, LOG_APPEND_TIME
 from minikafka.records.compression import CODEC_NAMES
@@ -7,12 +7,12 @@ _TIMESTAMP_TYPES = {"CreateTime": CREATE_TIME, "LogAppendTime": LOG_APPEND_TIME}
 
 
 class ProduceRules:
-    """The settings of one topic that decide over a produced batch; made once per topic and again
-    when its settings change.
+    """The settings of one topic that the leader needs in order to validate produced batches.
 
-    The arguments are named and valued as the topic settings are: `compression_type` "producer",
-    "uncompressed" or a codec, `timestamp_type` "CreateTime" or "LogAppendTime", `compacted` whether
-    "compact" is in `cleanup.policy`.
+    The broker creates one instance per topic and replaces it when the settings change. The
+    arguments correspond to topic settings. `compression_type` is "producer", "uncompressed" or a
+    codec name. `timestamp_type` is "CreateTime" or "LogAppendTime". `compacted` is true if
+    `cleanup.policy` includes "compact".
     """
 
     __slots__ = (

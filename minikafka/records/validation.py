@@ -1,18 +1,23 @@
-"""What a leader accepts from a producer, in the order in which Kafka checks it.
+"""Validates produced batches on the leader, with the checks in the same order as in Kafka.
 
-`require_one_batch` runs before the partition's log is looked at, `validate` in the log. Between
-them lie the api's checks (topic known, leader here), after them sequence and epoch of the producer.
+A Produce request is checked in four steps. `require_one_batch` runs first. Then the request handler
+checks that the topic exists and that this broker is the leader. Then `validate` runs. Finally, the
+producer's epoch and sequence number are checked.
 
-Records of an uncompressed batch are always walked. A compressed batch that keeps its codec is
-checked by its header only: the broker need not decompress it and may even lack the codec's package.
-It is opened, and walked like the others, when something depends on its records: a compacted topic
-wants keys, another codec of the topic wants a new batch, a header whose timestamps the topic would
-refuse is given the benefit of the doubt, and one without a possible largest timestamp gets the true
-one. (Kafka opens every batch and refuses more: leftovers behind the last record, inner offsets out
-of order, timestamps that the header hides.)
+The records of an uncompressed batch are always parsed. For a compressed batch that keeps its codec,
+only the header is normally checked, so the broker does not even need the codec's package. The batch
+is decompressed and parsed only in these cases:
 
-The header is corrected where need be: it leaves with the largest timestamp of the records and with
-the timestamp type of the topic.
+* The topic is compacted, so every record needs a key.
+* The topic requires a different codec.
+* The header's timestamps are out of range, although the records' timestamps may be valid.
+* The header has no plausible maximum timestamp, so the broker must compute it.
+
+Kafka decompresses every batch and therefore rejects more of them, for example for trailing bytes,
+offset deltas that are out of order, or invalid timestamps that the header does not reveal.
+
+If necessary, the header is corrected so that it has the largest record timestamp and the topic's
+timestamp type.
 """
 
 from struct import Struct
@@ -66,26 +71,29 @@ from minikafka.records.varint import MalformedRecordError
 __all__ = ["InvalidRecordsError", "ProduceRules", "require_one_batch", "validate"]
 
 DECOMPRESSED_LIMIT_BYTES = 100 * 1024 * 1024
-"""Nobody could have sent more uncompressed: the default of socket.request.max.bytes."""
+"""The default of `socket.request.max.bytes`, and so the most that a client can send uncompressed.
+"""
 
 _LEAST_BATCH_LENGTH = 14
-"""The overhead of a message of format v0: what Kafka asks of any batch before it looks closer."""
+"""The minimum length that Kafka requires of any batch: the overhead of a format v0 message."""
 _UNKNOWN = -(1 << 64)
-"""A lower bound that says nothing."""
+"""A lower bound for timestamps that is used when the real minimum is unknown."""
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
 _FIRST_VERSION_WITH_ZSTD = 7
-_ZSTD = int(Codec.ZSTD)  # Looking a member of an enum up is slow, and every batch needs this one.
+_ZSTD = int(Codec.ZSTD)  # Enum member lookups are slow, and every batch needs this value.
 _unpack_length_magic_attributes = Struct(">8xi4xb4xh").unpack_from
 
 
 def require_one_batch(records: memoryview | None, api_version: int) -> memoryview:
-    """The one whole v2 batch that `records` must hold, without a cut batch behind it.
+    """Check that `records` contains exactly one complete v2 batch, and return that batch.
 
-    Raises InvalidRecordsError (2, 76, 87), all of them `before_log`.
+    A truncated batch after the first batch is dropped. Raises `InvalidRecordsError` with
+    `CORRUPT_MESSAGE`, `UNSUPPORTED_COMPRESSION_TYPE` or `INVALID_RECORD`, always with `before_log`
+    set.
     """
     if records is not None and len(records) >= HEADER_BYTES:
         batch_length, magic, attributes = _unpack_length_magic_attributes(records)
-        if (  # nearly always: one whole v2 batch and no more, in a codec of all versions
+        if (  # The common case is one v2 batch in a codec that all API versions allow.
             batch_length + LOG_OVERHEAD_BYTES == len(records)
             and magic == MAGIC
             and attributes & CODEC_MASK < _ZSTD
@@ -105,10 +113,10 @@ def require_one_batch(records: memoryview | None, api_version: int) -> memoryvie
 
 
 def _whole_batch(records: memoryview, at: int, *, explain: bool) -> int | None:
-    """The size of the batch at `at`, None when the bytes end within it.
+    """Return the size of the batch at position `at`, or None if the batch is truncated.
 
-    Raises InvalidRecordsError (2) on what cannot be a batch of any format, with a text if
-    `explain`.
+    Raises `InvalidRecordsError` with `CORRUPT_MESSAGE` if the data is not a batch of any message
+    format. The error has a message only if `explain` is true.
     """
     left = len(records) - at
     if left < LOG_OVERHEAD_BYTES:
@@ -136,12 +144,14 @@ def _not_a_batch(text: str) -> InvalidRecordsError:
 def validate(
     batch: memoryview, rules: ProduceRules, wall_ms: int, topic_partition: str = ""
 ) -> tuple[memoryview, BatchHeader]:
-    """The batch to append and its header, from a batch that passed `require_one_batch`.
+    """Validate a batch that passed `require_one_batch`. Return the batch to append and its header.
 
-    `batch` is writable, and its header is corrected in place; a recompressed batch is a new buffer.
-    `wall_ms` is now; `topic_partition` ("orders-0") only appears in texts. Raises
-    InvalidRecordsError, and MissingExtraError when a batch must be opened or recompressed whose
-    codec's package is missing.
+    `batch` must be writable, because its header is corrected in place. A recompressed batch is
+    returned in a new buffer. `wall_ms` is the current time. `topic_partition` (such as "orders-0")
+    is only used in error messages.
+
+    Raises `InvalidRecordsError` if the batch is rejected, and `MissingExtraError` if it must be
+    decompressed or recompressed with a codec whose package is not installed.
     """
     header = read_header(batch)
     base_offset, _, _, _, crc, attributes, last_delta, _, claimed, producer, _, sequence, count = (
@@ -185,17 +195,16 @@ def validate(
 
 
 def _code_of(error: MalformedRecordError) -> ErrorCode:
-    """What Kafka answers for the records of an uncompressed batch."""
+    """Return the error code that Kafka uses for a malformed record in an uncompressed batch."""
     return ErrorCode.UNKNOWN_SERVER_ERROR if error.unreadable_length else ErrorCode.INVALID_RECORD
 
 
 def _check_compressed(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, wall_ms: int, topic_partition: str
 ) -> int:
-    """Open a batch that stays compressed as it is; the largest timestamp.
+    """Validate the records of a batch that keeps its compression. Return the largest timestamp.
 
-    Kafka skims such records: it does not see wrong record lengths, but it wants offset deltas in
-    order.
+    Like Kafka, ignore wrong record lengths in such a batch, but require consecutive offset deltas.
     """
     try:
         data = _decompressed(batch, header)
@@ -227,7 +236,7 @@ def _check_compressed(
 def _converted(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, wall_ms: int, topic_partition: str
 ) -> tuple[memoryview, BatchHeader]:
-    """The batch in the codec of the topic."""
+    """Validate a batch and rebuild it with the topic's codec. Return the batch and its header."""
     assert rules.codec is not None
     is_compressed = header.attributes & CODEC_MASK != Codec.NONE
     data: Buffer = _decompressed(batch, header) if is_compressed else batch[HEADER_BYTES:]
@@ -263,14 +272,15 @@ def _check_records(
     topic_partition: str,
     skimmed: bool = False,
 ) -> tuple[int, int]:
-    """Walk a body: (a lower bound of the timestamps, the largest one).
+    """Validate the records in a body. Return a lower bound and the maximum of their timestamps.
 
-    Raises MalformedRecordError, and InvalidRecordsError for records that the topic refuses.
+    Raises `MalformedRecordError` if the body is malformed, and `InvalidRecordsError` if records
+    violate the topic's settings.
     """
     count = header.record_count
     max_delta, min_delta, has_null_key = walk_repeats(data, count) or walk_records(data, count)
     if header.attributes & TIMESTAMP_TYPE_BIT:
-        # The producer says that all records have the header's time.
+        # The producer set LogAppendTime, so all records have the header's timestamp.
         smallest = largest = header.max_timestamp
         fits = (
             rules.timestamp_type == CREATE_TIME
@@ -300,10 +310,10 @@ def _check_records(
 def _correct_header(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, largest: int, wall_ms: int
 ) -> BatchHeader:
-    """Give the header the topic's timestamp type and the true largest timestamp.
+    """Write the topic's timestamp type and the correct maximum timestamp into the batch header.
 
-    Only where one of them differs is the batch changed, and then unknown attribute bits go, as in
-    Kafka.
+    The batch is modified only if one of the two differs. In that case, unknown attribute bits are
+    also cleared, as in Kafka.
     """
     sent_type = header.attributes & TIMESTAMP_TYPE_BIT
     if rules.timestamp_type == LOG_APPEND_TIME:

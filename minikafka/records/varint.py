@@ -1,4 +1,4 @@
-"""Zig-zag varints as records use them (KIP-98, after Protocol Buffers), and what a bad one is."""
+"""Encodes and decodes the zig-zag varints in records (KIP-98, based on Protocol Buffers)."""
 
 from minikafka.protocol.types import Buffer
 
@@ -6,10 +6,10 @@ INT64_BITS = (1 << 64) - 1
 
 
 class MalformedRecordError(Exception):
-    """A batch body does not hold the records that its header promises.
+    """The body of a batch does not contain the records that the batch header declares.
 
-    `unreadable_length` tells the one case that Kafka answers differently: a record length that is
-    no varint (longer than five bytes).
+    `unreadable_length` is true if a record's length prefix is longer than five bytes. Kafka returns
+    a different error code in that case.
     """
 
     def __init__(self, reason: str, *, unreadable_length: bool = False) -> None:
@@ -19,14 +19,15 @@ class MalformedRecordError(Exception):
 
 
 def int64(number: int) -> int:
-    """A number as Java's long arithmetic leaves it."""
+    """Wrap a number around to a signed 64-bit integer, like Java's `long` arithmetic."""
     return ((number + (1 << 63)) & INT64_BITS) - (1 << 63)
 
 
 def read_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """(value, next position) of an int32 as Kafka reads it: up to five bytes, surplus bits dropped.
+    """Read a 32-bit varint and return its value and the next position.
 
-    Raises MalformedRecordError when it is longer, IndexError when the data ends within it.
+    Like Kafka, accept up to five bytes and drop the excess bits. Raises `MalformedRecordError` if
+    the varint is longer, and `IndexError` if it is truncated.
     """
     byte = data[position]
     if byte < 0x80:
@@ -43,9 +44,10 @@ def read_varint(data: Buffer, position: int) -> tuple[int, int]:
 
 
 def read_varlong(data: Buffer, position: int) -> tuple[int, int]:
-    """(value, next position) of an int64 as Kafka reads it: up to ten bytes, surplus bits dropped.
+    """Read a 64-bit varint and return its value and the next position.
 
-    Raises MalformedRecordError when it is longer, IndexError when the data ends within it.
+    Like Kafka, accept up to ten bytes and drop the excess bits. Raises `MalformedRecordError` if
+    the varint is longer, and `IndexError` if it is truncated.
     """
     shift = value = 0
     for at in range(position, position + 10):
@@ -72,22 +74,22 @@ _TABLE_BELOW = 1024
 TABLE = [bytes((2 * number,)) for number in range(64)] + [
     bytes((2 * number & 0x7F | 0x80, number >> 6)) for number in range(64, _TABLE_BELOW)
 ]
-"""The varints of the numbers 0…1023."""
+"""The precomputed varint encodings of the numbers 0 to 1023."""
 NULL_LENGTH = _encode(-1)
 
 
 def varint(number: int) -> bytes:
-    """A number of at most 64 bits as a zig-zag varint; small ones come from a table."""
+    """Encode a number of at most 64 bits as a zig-zag varint."""
     if 0 <= number < _TABLE_BELOW:
         return TABLE[number]
     return _encode(number)
 
 
 def skip_headers(data: Buffer, position: int) -> int:
-    """The position after a record's headers.
+    """Return the position after the record headers that start at `position`.
 
-    Raises MalformedRecordError on a negative or impossible count and on a header without a key,
-    IndexError when the data ends within the headers.
+    Raises `MalformedRecordError` for an invalid header count or a null header key, and `IndexError`
+    if the headers are truncated.
     """
     count, at = read_varint(data, position)
     if count < 0 or count > len(data) - at:

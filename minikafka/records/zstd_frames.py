@@ -1,8 +1,8 @@
-"""How much a zstd stream can hold at most (RFC 8878), found without decompressing it.
+"""Computes an upper bound for the decompressed size of a zstd stream (RFC 8878).
 
-A decompressor that writes into a buffer needs to know how large that must be, and a frame need not
-say. But its blocks do: a block of one repeated byte names its size, a raw block is its size, and a
-compressed one holds at most 128 KiB.
+The decompressor needs an output buffer that is large enough, but a frame does not have to declare
+its content size. The block headers give a bound without decompressing anything. Run-length blocks
+and raw blocks state their size, and a compressed block expands to at most 128 KiB.
 """
 
 from struct import Struct
@@ -25,9 +25,9 @@ _UINT32 = Struct("<I")
 
 
 def largest_content(data: Buffer) -> int:
-    """An upper bound of the bytes in all frames of `data`.
+    """Return an upper bound for the decompressed size of all frames in `data`, in bytes.
 
-    Raises CorruptRecordError when `data` is no sequence of whole frames.
+    Raises `CorruptRecordError` if `data` is not a sequence of complete frames.
     """
     total = at = 0
     try:
@@ -49,7 +49,7 @@ def largest_content(data: Buffer) -> int:
 
 
 def _frame(data: Buffer, at: int) -> tuple[int, int]:
-    """(largest content, end) of the frame whose header begins at `at`."""
+    """Return the maximum decompressed size and the end of the frame whose header starts at `at`."""
     descriptor = data[at]
     at += 1
     single_segment = bool(descriptor & _SINGLE_SEGMENT)

@@ -1,6 +1,6 @@
-"""The runtime room: what a host takes from the machine, behind interfaces a simulation can play.
+"""Access to operating system services, behind interfaces that the simulation can replace.
 
-Time, sockets, timers and tasks go through the running event loop. Only these need an interface of
-their own and live here: the disk (`disk`, `local_disk`), the wall clock and the clock of age
-(`clock`), supervised tasks (`tasks`), randomness (`entropy`).
+Time, sockets, timers and tasks are provided by the running event loop. This package adds what the
+event loop lacks: disk access (`disk`, `local_disk`), the wall clock and the clock for data expiry
+(`clock`), supervised tasks (`tasks`), and randomness (`entropy`).
 """

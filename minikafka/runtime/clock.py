@@ -1,8 +1,9 @@
-"""Two clocks beside the event loop's own.
+"""Two clocks that complement the event loop's clock.
 
-`loop.time()` is the clock of *liveness*: sessions, heartbeats, request timeouts. `AgeClock` is the
-clock of *age*: retention, segment age, expiry, transaction timeouts. A test may move the second by
-days while every client keeps its session. `WallClock` gives timestamps and moves along.
+`loop.time()` measures liveness, such as sessions, heartbeats and request timeouts. `AgeClock`
+measures the age of data, for retention, segment rolling, expiry and transaction timeouts. A test
+can advance the `AgeClock` by days without expiring any client session. `WallClock` provides
+timestamps and advances together with the `AgeClock`.
 """
 
 import asyncio
@@ -13,16 +14,16 @@ from itertools import count
 from time import monotonic, time_ns
 
 WALL_TIME_NS: ContextVar[Callable[[], int]] = ContextVar("wall_time_ns", default=time_ns)
-"""Where a `WallClock` takes the time from; a simulation puts its own into a process's context."""
+"""The time source for `WallClock`. The simulation overrides it for each simulated process."""
 
 
 def real_time_s() -> float:
-    """Monotonic seconds that also pass while the loop is blocked, which uvloop's time does not."""
+    """Return monotonic time in seconds. Unlike uvloop's clock, it advances during a callback."""
     return monotonic()
 
 
 class WallClock:
-    """Milliseconds since 1970, shifted by `offset_ms` (which the time machine moves)."""
+    """A clock that returns Unix time, shifted by `offset_ms` when a test advances the time."""
 
     __slots__ = ("_time_ns", "offset_ms")
 
@@ -31,16 +32,19 @@ class WallClock:
         self.offset_ms = 0
 
     def now_ms(self) -> int:
-        """The timestamp of this moment."""
+        """Return the current Unix time in milliseconds, including the offset."""
         return self._time_ns() // 1_000_000 + self.offset_ms
 
     def now_ns(self) -> int:
-        """To measure short work by, during which a loop's time may stand; it is never shifted."""
+        """Return the Unix time in nanoseconds, without the offset.
+
+        Use this to time short operations, during which the event loop's clock may not advance.
+        """
         return self._time_ns()
 
 
 class AgeTimer:
-    """One callback waiting in an `AgeClock`; `cancel()` is harmless at any time."""
+    """A callback that is scheduled on an `AgeClock`. It is always safe to call `cancel()`."""
 
     __slots__ = ("_callback", "due_ms")
 
@@ -50,26 +54,26 @@ class AgeTimer:
 
     @property
     def cancelled(self) -> bool:
-        """Whether it will not run (any more)."""
+        """Whether the timer has been cancelled or has already run."""
         return self._callback is None
 
     def cancel(self) -> None:
-        """Forget the callback; its place in the heap goes when it falls due."""
+        """Cancel the callback. The timer stays in the clock's heap until its due time."""
         self._callback = None
 
     def run(self) -> None:
-        """Call the callback unless cancelled; at most once."""
+        """Run the callback, unless the timer has been cancelled or has already run."""
         callback, self._callback = self._callback, None
         if callback is not None:
             callback()
 
 
 class AgeClock:
-    """Monotonic milliseconds plus an offset, with one heap and one loop timer for its head.
+    """A monotonic millisecond clock with timers, which tests can advance.
 
-    `advance` moves the offset to each due timer in turn, fires it and lets the loop settle, so what
-    would have happened one thing after the other over days happens one after the other now. The
-    wall clock given moves with it.
+    The timers are kept in a heap, and only the earliest is scheduled on the event loop. `advance`
+    moves the clock to each due timer in order, so events that would be days apart still happen in
+    the right sequence. If a wall clock is given, it advances by the same amount.
     """
 
     __slots__ = ("_armed", "_heap", "_loop", "_numbers", "_offset_ms", "_wall")
@@ -83,11 +87,11 @@ class AgeClock:
         self._armed: asyncio.TimerHandle | None = None
 
     def now_ms(self) -> int:
-        """The present age."""
+        """Return the event loop's time in ms, plus the amount the clock was advanced by."""
         return int(self._loop.time() * 1000) + self._offset_ms
 
     def call_later(self, delay_ms: int, callback: Callable[[], None]) -> AgeTimer:
-        """Call `callback` when the age has grown by `delay_ms`."""
+        """Schedule `callback` to run after this clock has advanced by `delay_ms`."""
         timer = AgeTimer(self.now_ms() + max(0, delay_ms), callback)
         heappush(self._heap, (timer.due_ms, next(self._numbers), timer))
         if self._heap[0][2] is timer:
@@ -95,9 +99,10 @@ class AgeClock:
         return timer
 
     async def advance(self, by_ms: int, settle_rounds: int = 4) -> int:
-        """Grow older by `by_ms` at once, firing what falls due in order; returns how many fired.
+        """Advance the clock by `by_ms` and fire the due timers in order. Return the number fired.
 
-        After each timer the loop turns `settle_rounds` times, so that the tasks it woke can run.
+        After each timer, the event loop runs `settle_rounds` iterations so that woken tasks can
+        make progress.
         """
         target = self.now_ms() + by_ms
         fired = 0
@@ -111,9 +116,11 @@ class AgeClock:
         return fired
 
     def jump(self, by_ms: int) -> None:
-        """Grow older by `by_ms` and fire every waiting timer once, due or not, earliest first.
+        """Advance the clock by `by_ms` and fire every pending timer once, even if it is not yet
+        due.
 
-        The timers are periodic checks, which `advance` would repeat 700,000 times for one week.
+        The timers fire in order of their due time. They are periodic checks, which `advance` would
+        repeat 700,000 times to cover one week.
         """
         self._shift(by_ms)
         now_ms = self.now_ms()
@@ -121,7 +128,7 @@ class AgeClock:
         self._fire()
 
     def close(self) -> None:
-        """Drop all timers."""
+        """Discard all pending timers."""
         self._heap.clear()
         self._arm()
 
@@ -136,7 +143,7 @@ class AgeClock:
             self._armed.cancel()
             self._armed = None
         if self._heap:
-            # Loop timers count whole milliseconds: ask for one at least.
+            # Event loop timers have millisecond resolution, so wait at least one millisecond.
             delay_ms = max(1, self._heap[0][0] - self.now_ms())
             self._armed = self._loop.call_later(delay_ms / 1000, self._fire)
 

@@ -1,4 +1,4 @@
-"""The file descriptors of the process: how many it may have, and who gets them (ADR 42)."""
+"""Divides the process's file descriptor limit among log files and connections (ADR 42)."""
 
 import errno
 import os
@@ -8,29 +8,30 @@ from typing import Final, NamedTuple
 
 _MOST: Final = 1 << 20
 _MACOS_OPEN_MAX: Final = 10_240
-"""macOS calls the hard limit unlimited, and may refuse a soft one above this."""
+"""macOS reports an unlimited hard limit, but may reject a soft limit above this value."""
 METADATA_FILES: Final = 8
 
 
 class DescriptorShares(NamedTuple):
-    """How many descriptors each use may hold at a time.
+    """The maximum number of file descriptors for each purpose.
 
-    What they leave is for the node itself: its connections to others, its ports, and files that
-    are open for a moment.
+    The remainder is reserved for the node's outgoing connections, its listening sockets, and files
+    that are opened briefly.
     """
 
     limit: int
     log_files: int
     duplicates: int
-    """Of sockets, for sendfile."""
+    """The number of duplicated socket descriptors that may be open for sendfile."""
     to_controller: int
     between_brokers: int
-    """What a listener between brokers gets beyond `clients`."""
+    """The number of connections that an inter-broker listener may accept in addition to `clients`.
+    """
     clients: int
 
 
 def descriptor_shares() -> DescriptorShares:
-    """By the limit as it is now."""
+    """Divide the process's current file descriptor limit among its uses."""
     limit = _bounded(getrlimit(RLIMIT_NOFILE)[0])
     shares = (limit // 4, limit // 16, 16 + limit // 32, 8 + limit // 64)
     clients = limit - sum(shares) - METADATA_FILES - 48
@@ -38,10 +39,13 @@ def descriptor_shares() -> DescriptorShares:
 
 
 def raise_descriptor_limit() -> None:
-    """Raise the soft limit to the hard one, as the JVM does: 1,024 is meant for `select`."""
+    """Raise the soft limit on open files to the hard limit, as the JVM does.
+
+    The usual soft limit of 1,024 only exists to protect programs that use `select`.
+    """
     soft, hard = getrlimit(RLIMIT_NOFILE)
     for wanted in (_bounded(hard), min(_bounded(hard), _MACOS_OPEN_MAX)):
-        with suppress(ValueError, OSError):  # then the shares go by the limit that there is
+        with suppress(ValueError, OSError):  # On failure, the current limit stays in effect.
             if wanted > _bounded(soft):
                 setrlimit(RLIMIT_NOFILE, (wanted, hard))
             return
@@ -52,7 +56,7 @@ def _bounded(limit: int) -> int:
 
 
 def has_free_descriptor() -> bool:
-    """Whether a file could be opened now."""
+    """Return whether the process can open another file right now."""
     try:
         os.close(os.open(os.devnull, os.O_RDONLY))
     except OSError as error:
@@ -61,5 +65,8 @@ def has_free_descriptor() -> bool:
 
 
 def lacks_descriptors(error: BaseException) -> bool:
-    """Whether the process or the machine has no descriptor left: nothing is broken, it passes."""
+    """Return whether `error` means that the process or the system is out of file descriptors.
+
+    This condition is temporary and does not indicate a disk failure.
+    """
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)

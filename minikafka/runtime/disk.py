@@ -1,14 +1,15 @@
-"""The disk as the rest of minikafka sees it.
+"""The interface through which the rest of minikafka accesses the disk.
 
-Writing and reading are synchronous: they touch the page cache and cost a few microseconds, where a
-thread would cost fifty. Only flushing to the platter is awaited. `LocalDisk` does this on a real
-file system; the simulation plays the same interface with latencies, torn writes and crashes.
+Reads and writes are synchronous. They only touch the page cache and take a few microseconds,
+whereas a handoff to a thread would take fifty. Only flushing to the storage device is asynchronous.
+`LocalDisk` implements the interface on a real file system. The simulation implements it with
+latencies, torn writes and crashes.
 
-A `FileRegion` is how file bytes travel to a socket without being read first: a value (file,
-position, size) that pins its file. A pinned file may be closed, renamed or unlinked under it; its
-descriptor lives until the last pin is released. If the file is *truncated* below the end of a
-region, or closed after it had to give its descriptor to another, the bytes are gone and `intact`
-says so: whoever sends the region must give up.
+A `FileRegion` is a byte range of a file that can be sent to a socket without being read into
+memory. A region pins its file: the descriptor stays open until the last region is released, even if
+the file is closed, renamed or unlinked. A region's data is lost if the file is truncated below the
+region's end, or if the file is closed after its descriptor was evicted. `intact` is then false, and
+the sender must abort.
 """
 
 from collections.abc import Sequence
@@ -18,30 +19,30 @@ from minikafka.protocol.types import Buffer
 
 
 class Pinnable(Protocol):
-    """What a region asks of the file it belongs to."""
+    """The file operations that a `FileRegion` needs."""
 
     def pread(self, size: int, position: int) -> bytes:
-        """Up to `size` bytes from `position`; short only at the end of the file."""
+        """Read `size` bytes at `position`. The result is shorter only at the end of the file."""
         ...
 
     def fileno(self) -> int | None:
-        """The descriptor for sendfile, to be used at once; None where there is none."""
+        """Return the file descriptor for immediate use with sendfile, or None if there is none."""
         ...
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Whether every byte below `end` has stayed since the pin that returned `mark`."""
+        """Return whether all bytes before `end` are unchanged since it was pinned at `mark`."""
         ...
 
     def unpin(self) -> None:
-        """Give back one pin."""
+        """Release one pin on the file."""
         ...
 
 
 class FileRegion:
-    """`size` bytes of `file` from `position` on, pinned until `release()`.
+    """A range of `size` bytes at `position` in a file, which stays pinned until `release()`.
 
-    Made by `DataFile.region`. `release` may be called once or more; everybody who receives a region
-    owns exactly one release.
+    Create regions with `DataFile.region`. Code that receives a region is responsible for releasing
+    it. Repeated calls to `release` are harmless.
     """
 
     __slots__ = ("_mark", "_pinned", "file", "position", "size")
@@ -55,66 +56,72 @@ class FileRegion:
 
     @property
     def intact(self) -> bool:
-        """False when the file was cut below the region's end, or has failed, since the pin."""
+        """Whether the region is still readable, meaning that its file was not truncated or lost."""
         return self.file.is_intact(self._mark, self.position + self.size)
 
     def read(self, position_in_region: int, size: int) -> bytes:
-        """At most `size` bytes from inside the region; raises OSError as the disk does."""
+        """Read at most `size` bytes from the region. Raises `OSError` if the disk fails."""
         size = min(size, self.size - position_in_region)
         return self.file.pread(size, self.position + position_in_region) if size > 0 else b""
 
     def release(self) -> None:
-        """Unpin the file; the region must not be read afterwards."""
+        """Unpin the file. The region must not be read afterwards."""
         if self._pinned:
             self._pinned = False
             self.file.unpin()
 
 
 class DataFile(Pinnable, Protocol):
-    """An open file that is read anywhere and written at its end."""
+    """An open file that supports random reads and appends."""
 
     path: str
     size: int
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Write all buffers at the end; returns the position of the first byte.
+        """Append the buffers to the file and return the position of the first byte written.
 
-        A write that does not fit raises OSError and leaves the file as it was.
+        If the disk is full, raise `OSError` and leave the file unchanged.
         """
         ...
 
     def truncate(self, size: int) -> None:
-        """Cut the file to `size` bytes (never extends it); regions beyond lose `intact`."""
+        """Shrink the file to `size` bytes. Regions that extend past the new end become invalid.
+
+        This method never makes the file larger.
+        """
         ...
 
     def reserve(self, size: int) -> None:
-        """Let the file on disk have `size` bytes at once, zeros behind those written.
+        """Preallocate the file by padding it with zeros to `size` bytes on disk.
 
-        `size` here stays what was written, and appends go on there. A process that finds the file
-        sees the zeros, unless `trim` was called.
+        The `size` attribute does not change, and appends continue after the data written so far.
+        Other processes see the zeros until `trim` is called.
         """
         ...
 
     def trim(self) -> None:
-        """Give back what was reserved and not written."""
+        """Remove the preallocated space that has not been written."""
         ...
 
     async def fsync(self) -> None:
-        """Make durable what was written before the call; raises OSError, after which nothing of
-        this file may be called durable any more."""
+        """Flush all data written so far to the storage device.
+
+        Raises `OSError` on failure. After a failure, none of the file's data can be assumed to be
+        durable.
+        """
         ...
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Pin `size` bytes from `position` on."""
+        """Return a region of `size` bytes at `position`, which pins this file."""
         ...
 
     def close(self) -> None:
-        """No more writes; the descriptor goes with the last pin."""
+        """Close the file. Its descriptor stays open until the last region is released."""
         ...
 
 
 class FileStatus:
-    """One name in a directory: `size` in bytes, `modified_ms` as a wall-clock timestamp."""
+    """The status of a directory entry. `size` is in bytes and `modified_ms` is a Unix timestamp."""
 
     __slots__ = ("is_directory", "modified_ms", "name", "size")
 
@@ -126,42 +133,46 @@ class FileStatus:
 
 
 class Lock(Protocol):
-    """A held lock file; the operating system frees it with the process."""
+    """A held file lock. The operating system releases the lock when the process exits."""
 
-    def release(self) -> None:
-        """Let another process have it."""
-        ...
+    def release(self) -> None: ...
 
 
 class Disk(Protocol):
-    """Names, files and durability. Paths are strings with `/`; every error is an OSError."""
+    """The file system operations that minikafka uses.
+
+    Paths are strings with `/` as the separator. All methods report failures by raising `OSError`.
+    """
 
     def open(self, path: str, create: bool = True) -> DataFile:
-        """The file at `path`; FileNotFoundError when absent and not `create`."""
+        """Open the file at `path`.
+
+        Raises `FileNotFoundError` if the file does not exist and `create` is false.
+        """
         ...
 
     def read_bytes(self, path: str) -> bytes:
-        """The whole content of a small file."""
+        """Read the entire contents of a small file."""
         ...
 
     def exists(self, path: str) -> bool:
-        """Whether `path` names a file or a directory."""
+        """Return whether a file or directory exists at `path`."""
         ...
 
     def stat(self, path: str) -> FileStatus:
-        """Size and modification time of one name."""
+        """Return the size and modification time of a file or directory."""
         ...
 
     def listdir(self, path: str) -> list[str]:
-        """Names in a directory, sorted."""
+        """Return the sorted names of the entries in a directory."""
         ...
 
     def scan(self, path: str) -> list[FileStatus]:
-        """Names in a directory with their status, sorted by name."""
+        """Return the status of each entry in a directory, sorted by name."""
         ...
 
     def mkdir(self, path: str, parents: bool = False) -> None:
-        """Make a directory; FileExistsError when it is there, unless `parents`."""
+        """Create a directory. Raises `FileExistsError` if it exists and `parents` is false."""
         ...
 
     def rmdir(self, path: str) -> None:
@@ -169,63 +180,66 @@ class Disk(Protocol):
         ...
 
     def rename(self, source: str, target: str) -> None:
-        """Atomic for those who look; durable after `fsync_dir`. Files and directories."""
+        """Rename a file or directory atomically. The new name is durable only after `fsync_dir`."""
         ...
 
     def unlink(self, path: str) -> None:
-        """Remove a file; pinned regions of it stay readable."""
+        """Remove a file. Existing regions of the file remain readable."""
         ...
 
     def replace(self, path: str, data: bytes) -> None:
-        """Write `path` anew through `<path>.tmp` and a rename, without waiting for durability."""
+        """Replace a file's contents by writing `<path>.tmp` and renaming it, without an fsync."""
         ...
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
-        """As `replace`, durable on return: after a crash the old or the new content stands."""
+        """Replace a file's contents durably. After a crash, it has the old or the new data."""
         ...
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """The same, blocking: for start and stop only."""
-        ...
-
-    async def fsync_dir(self, path: str) -> None:
-        """Make the names in a directory durable."""
-        ...
-
-    def fsync_dir_now(self, path: str) -> None:
-        """The same, blocking: for start and stop only."""
-        ...
-
-    async def sync_paths(self, paths: Sequence[str]) -> None:
-        """Make the content of these files durable, and the directories that hold them.
-
-        A file that has gone meanwhile is passed over.
+        """Replace a file's contents durably. This call blocks, so use it only at startup and
+        shutdown.
         """
         ...
 
+    async def fsync_dir(self, path: str) -> None:
+        """Flush a directory, making the creation, renaming or removal of its entries durable."""
+        ...
+
+    def fsync_dir_now(self, path: str) -> None:
+        """Flush a directory. This call blocks, so use it only at startup and shutdown."""
+        ...
+
+    async def sync_paths(self, paths: Sequence[str]) -> None:
+        """Flush the given files and their parent directories. Skip files that no longer exist."""
+        ...
+
     def sync_paths_now(self, paths: Sequence[str]) -> None:
-        """The same, blocking: for a few files that have just been flushed."""
+        """Flush the given files and their parent directories, blocking the event loop.
+
+        Use this method only for a few files that were flushed recently.
+        """
         ...
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories, off the loop: a large one takes its time.
+        """Remove files and directory trees in a worker thread, because removal can be slow.
 
-        It begins when earlier flushes have ended. Later ones do not wait for it.
+        The removal starts after all earlier flushes have finished. Later flushes do not wait for
+        it.
         """
         ...
 
     def free_space(self, path: str) -> int:
-        """Bytes that may still be written below `path`."""
+        """Return the number of bytes available on the file system that contains `path`."""
         ...
 
     def total_space(self, path: str) -> int:
-        """Bytes of the volume that holds `path`, used or not."""
+        """Return the total size in bytes of the file system that contains `path`."""
         ...
 
     def lock(self, path: str) -> Lock:
-        """Hold `path` as a lock file; BlockingIOError when another process does."""
+        """Lock the file at `path`. Raises `BlockingIOError` if another process holds the lock."""
         ...
 
     def close(self) -> None:
-        """End the disk's executor after the work already handed to it."""
+        """Wait for pending background work and shut down the disk's worker threads."""
         ...

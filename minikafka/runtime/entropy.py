@@ -1,7 +1,8 @@
-"""Randomness, taken from the machine once and handed on as a `random.Random`.
+"""Random number generators that are seeded by the operating system or by the simulation.
 
-Code that needs it gets the source as an argument and draws with `random()` and `getrandbits()`
-only: a simulation replays those from a seed, on every version of Python.
+Code that needs randomness receives a `random.Random` as an argument. It must only call `random()`
+and `getrandbits()`, because those produce the same sequence from a seed on every Python version,
+which keeps simulations reproducible.
 """
 
 from base64 import urlsafe_b64encode
@@ -21,26 +22,29 @@ def _seed_of_the_system() -> int:
 
 
 NEW_SEED: ContextVar[Callable[[], int]] = ContextVar("new_seed", default=_seed_of_the_system)
-"""Where seeds come from; a simulation puts its own into a process's context."""
+"""The source of random seeds. The simulation overrides it for each simulated process."""
 
 
 def random_source() -> Random:
-    """A generator seeded by the operating system, or by the simulation this runs in."""
+    """Create a random number generator, seeded by the operating system or by the simulation."""
     return Random(NEW_SEED.get()())
 
 
 def new_nonce() -> str:
-    """Up to 64 hex digits that nobody can foresee, as he could what a `Random` draws."""
+    """Return an unpredictable string of up to 64 hex digits.
+
+    The value comes directly from the seed source, because the output of `Random` can be predicted.
+    """
     return f"{NEW_SEED.get()():x}"
 
 
 def random_uuid(random: Random) -> UUID:
-    """A random (version 4) id that Kafka accepts: not reserved, and its text no option.
+    """Return a random (version 4) UUID that is valid as a Kafka id.
 
-    Kafka keeps the first hundred ids for itself (0 none, 1 metadata topic or lost directory, 2
-    migrating directory); the version bits keep clear of them.
-    The text form (URL-safe base64, 22 characters) of an id that starts with `-` would be taken for
-    an option by command-line tools; Kafka never makes one.
+    Kafka reserves the first hundred ids (0 for none, 1 for the metadata topic or a lost directory,
+    2 for a migrating directory). The version bits rule those out. Like Kafka, this function also
+    avoids ids whose text form (22 characters of URL-safe base64) starts with `-`, because
+    command-line tools would parse them as options.
     """
     while True:
         value = (random.getrandbits(128) & _FREE_BITS) | _VERSION_4 | _VARIANT

@@ -1,7 +1,7 @@
-"""The system calls that make data durable. All of them block.
+"""Blocking system calls that flush data to the storage device.
 
-On macOS fsync(2) only hands the data to the drive, whose cache a loss of power empties; it takes
-F_FULLFSYNC to flush that, too.
+On macOS, fsync(2) only passes the data to the drive's cache, which is lost on power failure. These
+functions therefore use F_FULLFSYNC where it is available.
 """
 
 import errno
@@ -13,13 +13,13 @@ _NOT_SUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 
 
 def sync(fd: int) -> None:
-    """Data and metadata of a file or a directory."""
+    """Flush the data and metadata of an open file or directory."""
     full_fsync = getattr(fcntl, "F_FULLFSYNC", None)
     if full_fsync is not None:
         try:
             fcntl.fcntl(fd, full_fsync)
         except OSError as error:
-            if error.errno not in _NOT_SUPPORTED:  # as by file systems on a network
+            if error.errno not in _NOT_SUPPORTED:  # Network file systems lack F_FULLFSYNC.
                 raise
         else:
             return
@@ -27,7 +27,7 @@ def sync(fd: int) -> None:
 
 
 def sync_data(fd: int) -> None:
-    """The data, and of the metadata what it takes to read them."""
+    """Flush a file's data, and only the metadata that is needed to read the data back."""
     if hasattr(os, "fdatasync") and not hasattr(fcntl, "F_FULLFSYNC"):
         os.fdatasync(fd)
     else:
@@ -35,7 +35,7 @@ def sync_data(fd: int) -> None:
 
 
 def sync_path(path: str) -> None:
-    """A file or a directory by its name."""
+    """Flush the file or directory at `path`."""
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         sync(fd)
@@ -44,6 +44,6 @@ def sync_path(path: str) -> None:
 
 
 def sync_if_there(path: str) -> None:
-    """The same, unless it has gone."""
+    """Flush the file or directory at `path`. Do nothing if it does not exist."""
     with suppress(FileNotFoundError):
         sync_path(path)

@@ -1,7 +1,8 @@
-"""A rare HTTP request, such as one to an identity provider, made beside the event loop.
+"""A minimal HTTP client for occasional requests, such as those to an identity provider.
 
-Each has a thread of its own that nobody has to wait for: a server that hangs holds up neither the
-node nor its stop. Only the address that is given is asked: no proxy, no redirection.
+Each request runs in its own daemon thread, so an unresponsive server blocks neither the event loop
+nor the node's shutdown. The client connects only to the given address. It does not use proxies or
+follow redirects.
 """
 
 import asyncio
@@ -19,7 +20,7 @@ _BODY_MAX_BYTES: Final = 1 << 20
 
 
 class HttpRequest(NamedTuple):
-    """A GET, or with a `body` a POST. `tls` is for https."""
+    """An HTTP request: a POST if it has a `body`, otherwise a GET. `tls` is used for https URLs."""
 
     url: str
     headers: Mapping[str, str]
@@ -28,13 +29,18 @@ class HttpRequest(NamedTuple):
     timeout_s: float = 20.0
 
     def __repr__(self) -> str:
-        return "HttpRequest(...)"  # its headers may hold a secret
+        return "HttpRequest(...)"  # The headers may contain secrets.
 
 
 async def send(request: HttpRequest) -> tuple[int, bytes]:
-    """Status and body of the response. Raises OSError, within the request's timeout."""
+    """Send a request and return the status code and body of the response.
+
+    Raises `OSError` if the request fails or exceeds its timeout.
+    """
     outcome: Future[tuple[int, bytes]] = Future()
-    outcome.set_running_or_notify_cancel()  # cancelling the caller then leaves it to the thread
+    # Mark the future as running, so that it is not cancelled with the caller while the thread uses
+    # it.
+    outcome.set_running_or_notify_cancel()
     threading.Thread(target=_run, args=(request, outcome), name="http", daemon=True).start()
     try:
         async with asyncio.timeout(request.timeout_s):

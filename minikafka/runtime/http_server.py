@@ -1,8 +1,9 @@
-"""A small HTTP server for probes and scrapes, in a thread with an event loop of its own.
+"""A small HTTP server for health probes and metrics scrapes.
 
-So it answers while the node's loop recovers logs, and large answers are sent beside that loop. It
-serves GET and HEAD, one request for each connection. Whatever clients do, descriptors, memory and
-time stay within the bounds below, and idle connections never keep a probe out.
+The server has its own thread and event loop. It can therefore respond while the node is recovering
+logs, and sending large responses does not block the node. It supports GET and HEAD, with one
+request per connection. The constants below limit the descriptors, memory and time that clients can
+use, and idle connections never lock out a probe.
 """
 
 from __future__ import annotations
@@ -27,12 +28,16 @@ _HEAD_MAX_BYTES: Final = 16 << 10
 _HEAD_TIMEOUT_S: Final = 5.0
 _RESPONSE_TIMEOUT_S: Final = 30.0
 _ACCEPT_PAUSE_S: Final = 0.001
-"""The threads share one interpreter: a flood of connections must leave it to the node."""
+"""The pause after each accepted connection, so that a flood cannot starve the node of the GIL."""
 _ACCEPT_RETRY_S: Final = 0.1
 
 
 class Response(NamedTuple):
-    """`body` is emptied piece by piece as it is sent: freeing much at once would hold the node."""
+    """An HTTP response.
+
+    The server removes each chunk from `body` as it sends it, because freeing a large body in one
+    step would stall the node.
+    """
 
     status: HTTPStatus
     body: list[bytes | bytearray]
@@ -41,19 +46,25 @@ class Response(NamedTuple):
 
 Send = Callable[[Response], Awaitable[None]]
 Serve = Callable[[str, Send], Awaitable[None]]
-"""Gets a path without its query, and sends one response. It runs in the server's thread."""
+"""A request handler, which receives the path without its query string and sends one response.
+
+The handler runs in the HTTP server's thread.
+"""
 
 
 def text_response(status: HTTPStatus, line: str) -> Response:
-    """One line for a person."""
+    """Return a plain-text response that consists of one line."""
     return Response(status, [f"{line}\n".encode()])
 
 
 class HttpServer:
-    """Owns its port and its thread until `close`."""
+    """An HTTP server that listens on a port and serves requests in its own thread until `close`."""
 
     def __init__(self, host: str, port: int, serve: Serve) -> None:
-        """Listen, on every interface for the host "". Made in the node's loop. Raises OSError."""
+        """Start listening. An empty `host` means all interfaces.
+
+        Call this from the node's event loop. Raises `OSError` if the port cannot be bound.
+        """
         self._serve = serve
         self._node_loop = asyncio.get_running_loop()
         self._listener = _listen(host, port)
@@ -61,17 +72,21 @@ class HttpServer:
         self._loop = asyncio.SelectorEventLoop()
         self._closing = asyncio.Event()
         self._unheard: dict[socket.socket, asyncio.Task[None]] = {}
-        """The connections whose requests are still to come, oldest first."""
+        """The connections that have not sent a complete request yet, oldest first."""
         self._connections = Scope("http", _log_failure)
         self._thread = threading.Thread(target=self._run, name="http server", daemon=True)
         self._thread.start()
 
     async def in_node_loop(self, work: Coroutine[Any, Any, T]) -> T:
-        """For `serve`: have the node's loop run `work`, which is cancelled with the caller."""
+        """Run `work` on the node's event loop on behalf of a request handler, and return its
+        result.
+
+        Cancelling the caller also cancels `work`.
+        """
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._node_loop))
 
     def close(self) -> None:
-        """Give up the port and all connections. Safe a second time."""
+        """Close the listening socket and all connections. Repeated calls are harmless."""
         if self._thread.is_alive():
             self._loop.call_soon_threadsafe(self._closing.set)
             self._thread.join()
@@ -91,7 +106,7 @@ class HttpServer:
         while True:
             try:
                 connection, _ = await self._loop.sock_accept(self._listener)
-            except OSError as error:  # no descriptor is free, or the client has left
+            except OSError as error:  # Descriptors ran out, or the client disconnected.
                 _LOG.debug("no connection was accepted: %s", error)
                 await asyncio.sleep(_ACCEPT_RETRY_S)
                 continue
@@ -99,7 +114,10 @@ class HttpServer:
             await asyncio.sleep(_ACCEPT_PAUSE_S)
 
     def _admit(self, connection: socket.socket) -> None:
-        """When all places are taken, who has been silent for longest makes room."""
+        """Start serving a connection. At the limit, close the oldest connection without a request.
+
+        If all open connections have sent their requests, close the new connection instead.
+        """
         if len(self._connections) >= CONNECTIONS_MAX:
             if not self._unheard:
                 connection.close()
@@ -110,7 +128,7 @@ class HttpServer:
         self._unheard[connection] = task
 
     async def _exchange(self, connection: socket.socket) -> None:
-        with suppress(ConnectionError, TimeoutError):  # the client is gone, or too slow
+        with suppress(ConnectionError, TimeoutError):  # The client disconnected or is too slow.
             try:
                 async with asyncio.timeout(_HEAD_TIMEOUT_S):
                     head = await self._read_head(connection)
@@ -120,7 +138,7 @@ class HttpServer:
                 await self._respond(connection, head)
 
     async def _read_head(self, connection: socket.socket) -> bytes | None:
-        """The request up to its first empty line; None if that is too long."""
+        """Read the request line and headers. Return None if they exceed the size limit."""
         head = b""
         while b"\n\r\n" not in head and b"\n\n" not in head:
             if len(head) >= _HEAD_MAX_BYTES:

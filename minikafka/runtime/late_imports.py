@@ -1,9 +1,10 @@
-"""Late imports from a private copy, so that an upgrade changes nothing for a running process.
+"""Protects lazy imports in a running process from a concurrent package upgrade (ADR 16).
 
-To shorten a broker's start, part of the code is imported with the first request that needs it.
-By then `pip install -U` may have removed the files, or put those of another version in their
-place. So a process that has started copies the code of all that it has not imported yet into an
-unlinked file, and imports it from there. Extension modules are held open instead (ADR 16).
+To start faster, the broker imports some modules only when a request first needs them. By then,
+`pip install -U` may have removed the files or replaced them with another version. After startup,
+the process therefore copies every module that it has not imported yet into an unlinked temporary
+file, and later imports the modules from there. Extension modules are kept open instead of being
+copied.
 """
 
 import asyncio
@@ -33,30 +34,33 @@ from types import CodeType, ModuleType
 _LOG = logging.getLogger("minikafka.imports")
 
 _PIECE_S = 0.0005
-"""How long the loop is held up by one piece of the copying."""
+"""The time for which one step of the copying may block the event loop."""
 _PAUSE_S = 0.001
-"""A request takes several turns of the loop, and should not wait for a piece in each."""
+"""The pause between copy steps.
+
+A request takes several event loop iterations, and should not wait for a copy step in each of them.
+"""
 
 _SOURCE_SUFFIX = ".py"
 _HEADER = Struct("<4s4xII")
-"""Of a `.pyc` file: magic number, no flags, the source's modification time and size (PEP 552)."""
+"""The header of a `.pyc` file: magic number, empty flags, source mtime and size (PEP 552)."""
 _UINT32 = 0xFFFFFFFF
-# How `.pyc` files begin that know their source by its hash (PEP 552).
+# These are the prefixes of hash-based `.pyc` files (PEP 552).
 _UNCHECKED_HASH = MAGIC_NUMBER + b"\x01\0\0\0"
 _CHECKED_HASH = MAGIC_NUMBER + b"\x03\0\0\0"
 
 _Kept = slice | bytes
-"""A range of the archive's file, or what could not be written there."""
+"""A byte range in the archive file, or the data itself if it could not be written to the file."""
 
 
 def pin_modules(
     packages: Sequence[str], *, without: Sequence[str] = (), others: Sequence[str] = ()
 ) -> asyncio.Future[None]:
-    """From now on, import the modules of these top-level packages as they are at present.
+    """Snapshot the given top-level packages, so that later imports use their current code.
 
-    `without` are subpackages that this process never needs. `others` are modules to import at once.
-    What is not installed is skipped. All of it happens in small pieces on the running loop;
-    the future is done when it is.
+    `without` lists subpackages that this process never needs. `others` lists modules to import
+    right away instead. Packages that are not installed are skipped. The work runs in small steps on
+    the event loop, and the returned future completes when it has finished.
     """
     loop = asyncio.get_running_loop()
     finder = _PinnedFinder()
@@ -87,20 +91,20 @@ def _steps(
     others: Sequence[str],
 ) -> Iterator[None]:
     for spec in filter(None, map(find_spec, packages)):
-        # What is not a directory is an archive, which zipimport holds.
+        # A location that is not a directory is a zip archive, which zipimport handles.
         for directory in filter(os.path.isdir, spec.submodule_search_locations or ()):
             for name, path in _modules(spec.name, directory, without):
                 if name not in sys.modules:
                     pin(name, path)
                     yield
     for name in others:
-        with suppress(ImportError):  # whoever needs it says what is missing
+        with suppress(ImportError):  # The code that needs the module reports the error.
             import_module(name)
         yield
 
 
 def _modules(package: str, directory: str, without: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """(module, path) of every source file and extension below the directory of a package."""
+    """Yield (module name, path) for each source file and extension module under a package."""
     with os.scandir(directory) as entries:
         found = [(entry.name, entry.is_dir()) for entry in entries]
     for name, is_directory in found:
@@ -114,16 +118,17 @@ def _modules(package: str, directory: str, without: Sequence[str]) -> Iterator[t
 
 
 class _Archive:
-    """Keeps bytes in an unlinked temporary file; in memory if that cannot be written."""
+    """Stores bytes in an unlinked temporary file, or in memory if the file is not writable."""
 
     def __init__(self) -> None:
         self._descriptor = -1
         self._size = 0
 
     def add(self, content: bytes) -> _Kept:
-        with suppress(OSError):  # a file system that is read-only or full
+        with suppress(OSError):  # The file system may be read-only or full.
             if self._descriptor < 0:
-                # Not by `tempfile`, whose imports take as much memory as this saves.
+                # Avoid `tempfile`, because importing it would use as much memory as the archive
+                # saves.
                 path = f"{os.environ.get('TMPDIR') or '/tmp'}/minikafka-{os.urandom(8).hex()}"
                 self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
                 os.unlink(path)
@@ -139,7 +144,7 @@ class _Archive:
 
 
 class _PinnedFinder:
-    """Finds the pinned modules, before anybody looks for files (`sys.meta_path`)."""
+    """An import finder for `sys.meta_path` that loads modules from the snapshot instead of disk."""
 
     def __init__(self) -> None:
         self._archive = _Archive()
@@ -147,7 +152,7 @@ class _PinnedFinder:
         self._extensions: dict[str, tuple[str, int]] = {}
 
     def pin(self, name: str, path: str) -> None:
-        """Raises OSError."""
+        """Add a module to the snapshot. Raises `OSError` if its file cannot be read."""
         if path.endswith(_SOURCE_SUFFIX):
             content = _read_compiled(path) or _read_file(path)
             self._code[name] = self._archive.add(marshal.dumps((path, content)))
@@ -157,7 +162,7 @@ class _PinnedFinder:
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """The module; None if it is not one of these."""
+        """Return the spec of a module in the snapshot, or None for any other module."""
         if name in self._extensions:
             file = _path_of_open_file(*self._extensions[name])
             return spec_from_file_location(name, file, loader=ExtensionFileLoader(name, file))
@@ -168,15 +173,16 @@ class _PinnedFinder:
 
 
 class _ContentLoader(SourceFileLoader):
-    """Loads a module whose `.pyc` file, or source, has been read already."""
+    """Loads a module from `.pyc` data or source code that is already in memory."""
 
     def __init__(self, name: str, path: str, content: bytes) -> None:
         super().__init__(name, path)
         self._content: bytes | None = content
 
     def get_code(self, fullname: str) -> CodeType | None:
-        """The code of the module; from its file if this is asked for again."""
-        content, self._content = self._content, None  # the loader lives as long as its module
+        """Return the module's code from memory on the first call, and later from its file."""
+        # Free the content, because the loader lives as long as its module.
+        content, self._content = self._content, None
         if content is None:
             return super().get_code(fullname)
         if not content.startswith(MAGIC_NUMBER):
@@ -185,7 +191,7 @@ class _ContentLoader(SourceFileLoader):
 
 
 def _located_at(code: CodeType, path: str) -> CodeType:
-    """For tracebacks, if the file has been moved since it was compiled."""
+    """Set the file name of a code object, so that tracebacks are right after the file was moved."""
     if code.co_filename == path:
         return code
     constants = (_located_at(c, path) if isinstance(c, CodeType) else c for c in code.co_consts)
@@ -193,7 +199,11 @@ def _located_at(code: CodeType, path: str) -> CodeType:
 
 
 def _path_of_open_file(path: str, descriptor: int) -> str:
-    """Its own while it is there: an extension may find its libraries relative to that."""
+    """Return a path from which the open extension module can be loaded.
+
+    Prefer the original path if it still refers to the same file, because an extension may locate
+    its libraries relative to that path.
+    """
     with suppress(OSError):
         if os.path.samestat(os.stat(path), os.fstat(descriptor)):
             return path
@@ -201,8 +211,10 @@ def _path_of_open_file(path: str, descriptor: int) -> str:
 
 
 def _read_compiled(path: str) -> bytes:
-    """The `.pyc` file of a source; nothing if it is missing or not of this source, which is found
-    out as importlib does."""
+    """Return the `.pyc` data for a source file, or empty bytes if it is missing or out of date.
+
+    The validity check is the same as in importlib.
+    """
     try:
         content = _read_file(cache_from_source(path))
     except OSError:
@@ -215,7 +227,7 @@ def _read_compiled(path: str) -> bytes:
 
 
 def _timestamp_header(source: str) -> bytes:
-    """What a `.pyc` file begins with if it was compiled from this file. Raises OSError."""
+    """Return the header of an up-to-date `.pyc` file for `source`. Raises `OSError`."""
     status = os.stat(source)
     return _HEADER.pack(MAGIC_NUMBER, int(status.st_mtime) & _UINT32, status.st_size & _UINT32)
 

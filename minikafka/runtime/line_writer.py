@@ -1,4 +1,4 @@
-"""Writing lines to a descriptor whose reader may stop or go away, without ever waiting for it."""
+"""Writes lines to a file descriptor without blocking, even if the reader stalls or exits."""
 
 import os
 import select
@@ -13,17 +13,19 @@ _PATIENCE_S: Final = 1.0
 
 
 class LineWriter:
-    """A file is written at once. Pipes, sockets and terminals get a thread and a bounded queue:
-    O_NONBLOCK is no way out, for it would also hold for every process that shares them.
+    """Writes lines to a file descriptor, and drops lines rather than blocking the caller.
 
-    `dropped_count` are the lines that found no room or could not be written.
+    Regular files are written directly. Pipes, sockets and terminals are written by a thread with a
+    bounded queue. O_NONBLOCK is not an option, because it would affect every process that shares
+    the descriptor. `dropped_count` counts the lines that did not fit into the queue or could not be
+    written.
     """
 
     def __init__(self, descriptor: int) -> None:
         self.dropped_count = 0
         self._descriptor = descriptor
         self._is_file = False
-        with suppress(OSError):  # it is closed: every line will be dropped
+        with suppress(OSError):  # If the descriptor is closed, every line will be dropped.
             self._is_file = stat.S_ISREG(os.fstat(descriptor).st_mode)
         self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
@@ -31,7 +33,7 @@ class LineWriter:
         self._thread: Thread | None = None
 
     def write(self, line: bytes) -> bool:
-        """False if it is dropped at once."""
+        """Write or enqueue a line. Return False if the line was dropped immediately."""
         with self._changed:
             if self._is_file:
                 is_taken = self._write_whole(line)
@@ -41,7 +43,7 @@ class LineWriter:
         return is_taken
 
     def flush(self) -> None:
-        """Wait until all is written, but not for a reader that has taken nothing for a second."""
+        """Wait until all queued lines are written. Give up after one second without progress."""
         with self._changed:
             while self._queue and self._changed.wait(_PATIENCE_S):
                 pass
@@ -58,7 +60,8 @@ class LineWriter:
         while True:
             with self._changed:
                 self._changed.wait_for(lambda: self._queue)
-                lines = list(self._queue)  # all at once: a busy loop seldom lets this thread run
+                # Take all lines, because this thread rarely runs while the event loop is busy.
+                lines = list(self._queue)
             data = b"".join(lines)
             is_written = self._write_whole(data)
             with self._changed:
@@ -73,8 +76,8 @@ class LineWriter:
         while rest:
             try:
                 rest = rest[os.write(self._descriptor, rest) :]
-            except BlockingIOError:  # another process has made it non-blocking
+            except BlockingIOError:  # Another process has made the descriptor non-blocking.
                 select.select((), (self._descriptor,), ())
-            except OSError:  # the reader has gone, or the disk is full
+            except OSError:  # The reader has exited, or the disk is full.
                 return False
         return True

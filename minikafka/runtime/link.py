@@ -1,7 +1,8 @@
-"""One direction between two machines: latency, jitter, bandwidth, cuts.
+"""A simulated one-way network link with latency, jitter, limited bandwidth and outages.
 
-A packet takes latency, jitter and size over bandwidth. A cut link holds its packets, as TCP sends
-them again until they arrive. Cuts are counted, so that overlapping faults do not end each other.
+A packet is delayed by the latency, a random jitter, and its size divided by the bandwidth. While
+the link is cut, packets are held back rather than lost, which models TCP retransmission. Cuts are
+counted, so the link recovers only when all overlapping faults have ended.
 """
 
 import math
@@ -11,7 +12,7 @@ from typing import Protocol
 
 
 class LinkHost(Protocol):
-    """What a link needs of its event loop: the time in seconds, timers, and a random source."""
+    """The event loop services that a link needs: time in seconds, timers and randomness."""
 
     @property
     def now(self) -> float: ...
@@ -20,7 +21,7 @@ class LinkHost(Protocol):
 
 
 class Link:
-    """One direction between two machines. It holds everything while there are `cuts`."""
+    """A simulated one-way link between two machines. It holds back all packets while `cuts` > 0."""
 
     __slots__ = (
         "_free_at",
@@ -46,7 +47,7 @@ class Link:
         self._held: list[tuple[int, Callable[[], None]]] = []
 
     def send(self, size: int, arrive: Callable[[], None]) -> None:
-        """Call `arrive` when `size` bytes have got through."""
+        """Send a packet of `size` bytes, and call `arrive` when it is delivered."""
         if self.cuts:
             self._held.append((size, arrive))
             return
@@ -61,14 +62,14 @@ class Link:
             self._held.append((size, arrive))
 
     def tell(self, arrive: Callable[[], None]) -> None:
-        """An acknowledgement of TCP's: no time of its own, but not over a cut link."""
+        """Deliver a TCP acknowledgement without delay, or hold it back if the link is cut."""
         if not self.cuts:
             arrive()
         else:
             self._held.append((0, arrive))
 
     def heal(self) -> None:
-        """Take one cut back; with the last of them let through again, what was held first."""
+        """Undo one cut. If no cuts remain, send the packets that were held back."""
         self.cuts = max(0, self.cuts - 1)
         if self.cuts:
             return

@@ -1,11 +1,13 @@
-"""`Disk` on the file system of this machine (POSIX).
+"""The implementation of `Disk` for a local POSIX file system.
 
-Everything is a plain system call on the loop's thread except what waits for the platter: fsync and
-atomic replacement go to one thread that the disk owns, removal to another (each started on first
-use). A host whose flushes must not queue behind others' takes a `LocalDisk` of its own.
+Most operations are plain system calls on the event loop's thread. Operations that wait for the
+storage device run in worker threads, which start on first use: one thread for fsync and atomic
+replacement, and another for removal. A component whose flushes must not queue behind others should
+use a separate `LocalDisk`.
 
-When the process has no descriptor left, an open file gives its own back. If none can, a call on the
-loop fails with EMFILE or ENFILE, and one in a thread waits (ADR 42).
+When the process runs out of file descriptors, the disk closes the descriptor of one of its open
+files. If that is impossible, a call on the event loop fails with EMFILE or ENFILE, and a call in a
+worker thread waits and retries (ADR 42).
 """
 
 import asyncio
@@ -25,14 +27,15 @@ from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles
 from minikafka.runtime.tasks import yield_to_loop
 
 _SYNC_ALL_FROM = 64
-"""From this many files on, one sync(2) goes ahead: fsync then finds nothing left to write, ..."""
+"""When at least this many files are flushed, one sync(2) call runs first to speed up the fsyncs."""
 _SYNCS_AT_ONCE = 8
-"""... and so many run side by side: each waits for the device's cache, which they share."""
+"""The number of parallel fsync calls for a large set of files. They share the device's cache flush.
+"""
 _DESCRIPTOR_WAIT_S = 0.02
 
 
 class LocalLock:
-    """A lock file held with flock(2)."""
+    """A file lock that is held with flock(2)."""
 
     __slots__ = ("_fd",)
 
@@ -40,16 +43,17 @@ class LocalLock:
         self._fd = fd
 
     def release(self) -> None:
-        """Let another process have it; the file stays."""
+        """Release the lock without deleting the lock file."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
 
 class _Thread:
-    """Does blocking work in the order of the calls; started by the first.
+    """A worker thread that runs blocking calls in submission order. It starts on first use.
 
-    Work that finds no descriptor is done again, after `on_lack` was called in the loop.
+    If a call fails for lack of file descriptors, the thread schedules `on_lack` on the event loop
+    and retries the call.
     """
 
     def __init__(self, name: str, on_lack: Callable[[], object]) -> None:
@@ -60,7 +64,7 @@ class _Thread:
 
     async def run(self, work: Callable[..., None], *arguments: object) -> None:
         if self._executor is None:
-            from concurrent.futures import ThreadPoolExecutor  # costs start-up time
+            from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
             self._executor = ThreadPoolExecutor(1, thread_name_prefix=self._name)
         loop = asyncio.get_running_loop()
@@ -90,11 +94,12 @@ class _Thread:
 
 
 class LocalDisk:
-    """`Disk` by `os`; see the module. `name` names its threads.
+    """The implementation of `Disk` for the local file system. `name` is used in thread names.
 
-    At most `open_files_max` descriptors are kept (default: the share of log files). In a lack of
-    descriptors it is the files of `lender` that give theirs back first.
-    A disk that is not `durable` skips every fsync: for data that need not outlive the machine.
+    The disk keeps at most `open_files_max` descriptors open, by default the process's budget for
+    log files. When descriptors run out, the files of the `lender` disk are closed first. If
+    `durable` is false, every fsync is skipped, which suits data that does not have to survive a
+    machine crash.
     """
 
     def __init__(
@@ -124,7 +129,7 @@ class LocalDisk:
     # -- files ----------------------------------------------------------------------------------
 
     def open(self, path: str, create: bool = True) -> LocalFile:
-        """The file at `path`, created empty if need be."""
+        """Open the file at `path`. If it does not exist and `create` is true, create it empty."""
         if not create:
             return self._new_file(path, os.stat(path).st_size)
         fd = self._open_files.open(path, os.O_CREAT)
@@ -133,76 +138,70 @@ class LocalDisk:
         return file
 
     def read_bytes(self, path: str) -> bytes:
-        """The whole content of a small file."""
         return self._with_descriptor(_read_bytes, path)
 
     def replace(self, path: str, data: bytes) -> None:
-        """Write `path` anew, atomic for those who look.
+        """Replace a file's contents atomically, without calling fsync.
 
-        Not for files that `replace_atomically` writes: this does not wait for the disk's thread.
+        Do not use this for files that are also written by `replace_atomically`, because it does not
+        synchronize with the worker thread.
         """
         self._with_descriptor(partial(_write_anew, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """Write `path` anew; durable on return. Blocks: for start and stop only."""
+        """Replace a file's contents durably. This call blocks, so use it only at startup and
+        shutdown.
+        """
         self._with_descriptor(self._replace_durably, path, data)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
-        """Write `path` anew in the disk's thread; durable on return."""
+        """Replace a file's contents atomically and durably, in the worker thread."""
         await self.in_thread(self._replace_durably, path, data)
 
     # -- names ----------------------------------------------------------------------------------
 
     def exists(self, path: str) -> bool:
-        """Whether `path` names a file or a directory."""
         return os.path.exists(path)
 
     def stat(self, path: str) -> FileStatus:
-        """Size and modification time of one name."""
         return _status(os.path.basename(path), os.stat(path))
 
     def listdir(self, path: str) -> list[str]:
-        """Names in a directory, sorted."""
         return sorted(self._with_descriptor(os.listdir, path))
 
     def scan(self, path: str) -> list[FileStatus]:
-        """Names in a directory with their status, sorted by name."""
         with self._with_descriptor(os.scandir, path) as entries:
             found = [_status(entry.name, entry.stat()) for entry in entries]
         found.sort(key=lambda status: status.name)
         return found
 
     def mkdir(self, path: str, parents: bool = False) -> None:
-        """Make a directory."""
         if parents:
             os.makedirs(path, exist_ok=True)
         else:
             os.mkdir(path)
 
     def rmdir(self, path: str) -> None:
-        """Remove an empty directory."""
         os.rmdir(path)
 
     def rename(self, source: str, target: str) -> None:
-        """Rename a file or a directory; replaces a file at `target`."""
+        """Rename a file or directory, replacing any existing file at `target`."""
         os.replace(source, target)
 
     def unlink(self, path: str) -> None:
-        """Remove a file."""
         os.unlink(path)
 
     def free_space(self, path: str) -> int:
-        """Bytes free for this process on the file system that holds `path`."""
+        """Return the number of bytes available to this process on the file system of `path`."""
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize
 
     def total_space(self, path: str) -> int:
-        """Size in bytes of the file system that holds `path`."""
         status = os.statvfs(path)
         return status.f_blocks * status.f_frsize
 
     def lock(self, path: str) -> LocalLock:
-        """Hold `path`; BlockingIOError when another process does."""
+        """Lock the file at `path`. Raises `BlockingIOError` if another process holds the lock."""
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             flock(fd, LOCK_EX | LOCK_NB)
@@ -214,34 +213,32 @@ class LocalDisk:
     # -- durability -----------------------------------------------------------------------------
 
     async def fsync_dir(self, path: str) -> None:
-        """Make the names in a directory durable."""
         await self._sync_in_thread(sync_path, path)
 
     def fsync_dir_now(self, path: str) -> None:
-        """Make the names in a directory durable. Blocks: for start and stop only."""
         if self._durable:
             self._with_descriptor(sync_path, path)
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
-        """Make these files and the directories that hold them durable."""
         await self._sync_in_thread(_sync_paths, tuple(paths))
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
-        """The same, blocking: for a few files that have just been flushed."""
         if self._durable:
             self._with_descriptor(_sync_paths, tuple(paths))
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories: after earlier flushes, and beside later ones."""
+        """Remove files and directory trees after earlier flushes finish, without delaying later
+        ones.
+        """
         await self._flusher.run(lambda: None)
         await self._remover.run(remove_paths, tuple(paths))
 
     async def in_thread(self, work: Callable[..., None], *arguments: object) -> None:
-        """Run blocking `work` in the thread that flushes, in the order of the calls."""
+        """Run the blocking function `work` in the flush thread. Calls run in submission order."""
         await self._flusher.run(work, *arguments)
 
     def close(self) -> None:
-        """Wait for the work handed to the threads and end them."""
+        """Wait for pending work and stop the worker threads."""
         self._flusher.close()
         self._remover.close()
 
@@ -268,16 +265,16 @@ def _sync_paths(paths: tuple[str, ...]) -> None:
         for path in (*paths, *directories):
             sync_if_there(path)
         return
-    from concurrent.futures import ThreadPoolExecutor  # costs start-up time, not always used
+    from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
-    os.sync()  # reports no errors, so each file is asked all the same
+    os.sync()  # sync(2) reports no errors, so each file still needs an fsync.
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
-            list(pool.map(sync_if_there, every))  # raises the first error
+            list(pool.map(sync_if_there, every))  # This raises the first error.
 
 
 def remove_paths(paths: tuple[str, ...]) -> None:
-    """Remove files and whole directories, following no link. Blocks."""
+    """Remove files and directory trees without following symbolic links. This call blocks."""
     for path in paths:
         with suppress(FileNotFoundError):
             if os.path.isdir(path) and not os.path.islink(path):

@@ -1,8 +1,8 @@
-"""A file of `LocalDisk`, and the descriptors of all its files together.
+"""The files of a `LocalDisk`, and the cache of file descriptors that they share.
 
-Descriptors are opened when a file is first touched and kept up to a limit; beyond it the files not
-touched for longest give theirs back and open again when needed (measured: 2.5 us). A pinned file
-is the last to do so; if it is closed meanwhile, its regions are lost (ADR 42).
+A file opens its descriptor on first use. When the cache is full, the least recently used files
+close their descriptors and reopen them on demand, which takes about 2.5 µs. Pinned files are
+evicted last. If a pinned file is evicted and then closed, its regions become unreadable (ADR 42).
 """
 
 import errno
@@ -19,7 +19,7 @@ from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 
 _CLOSED = -1
 _BUFFERS_PER_WRITE = 1024
-"""IOV_MAX of Linux and macOS."""
+"""The value of IOV_MAX on Linux and macOS."""
 _LOOKED_AT = 32
 
 ResultT = TypeVar("ResultT")
@@ -27,9 +27,10 @@ InThread = Callable[..., Awaitable[None]]
 
 
 class OpenFiles:
-    """The files that hold a descriptor now, and the thread that flushes them.
+    """A bounded cache of open file descriptors, with access to the thread that flushes the files.
 
-    When the process has no descriptor left, a file of `lender` gives its own back, or one of these.
+    When the process runs out of descriptors, a file of the `lender` cache is evicted first, and
+    otherwise a file of this cache.
     """
 
     __slots__ = ("_files", "_limit", "in_thread", "lender")
@@ -41,13 +42,15 @@ class OpenFiles:
         self.lender = self
 
     def open(self, path: str, flags: int = 0) -> int:
-        """A descriptor for a file that will be remembered, in the place of another at the limit."""
+        """Open a descriptor for a file that will be added to the cache. If it is full, evict a
+        file.
+        """
         if len(self._files) >= self._limit:
             self.give_one_back()
         return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
-        """Do what needs a descriptor, and can be done again if there was none."""
+        """Call `work`. If it fails for lack of file descriptors, evict a file and try again."""
         while True:
             try:
                 return work(*arguments)
@@ -56,14 +59,17 @@ class OpenFiles:
                     raise
 
     def free_descriptor(self) -> bool:
-        """The process has none left; False if no file can give its own back."""
+        """Evict a file because the process is out of descriptors. Return False if none can be
+        evicted.
+        """
         return self.lender.give_one_back() or self.give_one_back()
 
     def give_one_back(self) -> bool:
-        """Close one that has not been touched since the last round; False if none can be closed.
+        """Close the descriptor of a file that was not used recently. Return False if there is none.
 
-        A clock hand in a dict: untouched files at its head go, touched ones get a second chance. A
-        pinned one goes only if no other is near: one fetch may pin more than the limit.
+        This is the clock (second chance) algorithm, implemented with an ordered dict. A pinned file
+        is evicted only if none of the examined files is unpinned. That can be necessary because a
+        single fetch may pin more files than the cache holds.
         """
         files, passed = self._files, []
         for _ in range(min(len(files), _LOOKED_AT)):
@@ -81,16 +87,16 @@ class OpenFiles:
         return bool(passed)
 
     def remember(self, file: "LocalFile") -> None:
-        """A file has opened its descriptor."""
+        """Add a file to the cache after it has opened its descriptor."""
         self._files[file] = None
 
     def forget(self, file: "LocalFile") -> None:
-        """A file has closed its descriptor."""
+        """Remove a file from the cache after it has closed its descriptor."""
         self._files.pop(file, None)
 
 
 class LocalFile:
-    """A `DataFile`: position bookkeeping, pins, and a descriptor that comes and goes."""
+    """A `DataFile` on the local file system, whose descriptor is opened and closed on demand."""
 
     __slots__ = (
         "_cuts",
@@ -114,20 +120,21 @@ class LocalFile:
         self._fd = _CLOSED
         self._pins = self.flush_count = 0
         self._ended = False
-        # Sizes the file was cut to while pinned: a region is intact if none is below its end.
+        # These are the sizes that the file was truncated to while it was pinned. A region is intact
+        # if none of them is below the region's end.
         self._cuts: list[int] = []
-        # Whether the file may have room on disk behind its end, and the size from which it wants
-        # more.
+        # `_reserved` is true if the file may have preallocated space after its end. More space is
+        # preallocated when the file size reaches `_reserve_at`.
         self._reserved = False
         self._reserve_at = FROM_BYTES
 
     @property
     def is_pinned(self) -> bool:
-        """Whether a region or a flush needs the descriptor to stay."""
+        """Whether a region or a running flush is using the file's descriptor."""
         return self._pins > 0
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Write all buffers at the end with one system call; returns the position of the first."""
+        """Append the buffers with one system call. Return the position of the first new byte."""
         fd = self._fd
         if fd < 0:
             fd = self._open()
@@ -151,7 +158,6 @@ class LocalFile:
         return position
 
     def pread(self, size: int, position: int) -> bytes:
-        """Up to `size` bytes from `position`."""
         fd = self._fd
         if fd < 0:
             fd = self._open()
@@ -159,7 +165,7 @@ class LocalFile:
         return os.pread(fd, size, position)
 
     def truncate(self, size: int) -> None:
-        """Cut the file to `size` bytes; never extends it."""
+        """Shrink the file to `size` bytes. Do nothing if the file is not larger than that."""
         if size >= self.size:
             return
         os.ftruncate(self.fileno(), size)
@@ -169,13 +175,15 @@ class LocalFile:
             self._cuts.append(size)
 
     def reserve(self, size: int) -> None:
-        """Extend the file on disk to `size` bytes; appends go on where they were."""
+        """Extend the file on disk to `size` bytes, without changing the position of the next
+        append.
+        """
         if size > self.size:
             os.ftruncate(self.fileno(), size)
             self._reserved = True
 
     def trim(self) -> None:
-        """End the file on disk behind what was written, if there is more of it."""
+        """Remove any preallocated space after the written data."""
         if self._reserved:
             os.ftruncate(self.fileno(), self.size)
             self._reserved = False
@@ -187,13 +195,14 @@ class LocalFile:
         self._reserve_at = self.size + (reserved or FROM_BYTES)
 
     async def fsync(self) -> None:
-        """Flush the data in the disk's thread; the file keeps its descriptor meanwhile."""
+        """Flush the file's data in the worker thread. The descriptor stays open meanwhile."""
         try:
             fd = self.fileno()
         except OSError as error:
             if not lacks_descriptors(error):
                 raise
-            await self._open_files.in_thread(sync_if_there, self.path)  # which waits for one
+            # The worker thread waits until a descriptor is available.
+            await self._open_files.in_thread(sync_if_there, self.path)
             return
         self._pins += 1
         self.flush_count += 1
@@ -204,27 +213,26 @@ class LocalFile:
             self.unpin()
 
     def fileno(self) -> int:
-        """The descriptor, opened if need be; valid until another file is opened."""
+        """Return the descriptor, opening it if needed. It is valid until another file is opened."""
         self.touched = True
         return self._fd if self._fd >= 0 else self._open()
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Pin `size` bytes from `position` on."""
         if self._fd < 0:
-            # Open now: a region must outlive an unlink, and opening could fail later.
+            # Open the file now, because a region must stay readable after the file is unlinked.
             self._open()
         self._pins += 1
         return FileRegion(self, position, size, len(self._cuts))
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Whether every byte below `end` has stayed since `mark`."""
+        """Return whether all bytes before `end` are unchanged since it was pinned at `mark`."""
         if self._ended and self._fd < 0:
-            return False  # its name may be another file's by now
+            return False  # The path may refer to a different file by now.
         cuts = self._cuts
         return len(cuts) == mark or min(cuts[mark:]) >= end
 
     def unpin(self) -> None:
-        """Give back one pin; the last one of a closed file closes the descriptor."""
+        """Release one pin. If the file is closed and no pins remain, close the descriptor."""
         assert self._pins > 0, "more pins released than taken"
         self._pins -= 1
         if self._pins == 0:
@@ -233,13 +241,13 @@ class LocalFile:
                 self.give_back()
 
     def close(self) -> None:
-        """End the file; its descriptor goes with the last pin."""
+        """Close the file. Its descriptor stays open until the last pin is released."""
         self._ended = True
         if self._pins == 0:
             self.give_back()
 
     def give_back(self) -> None:
-        """Close the descriptor; the next use opens it again."""
+        """Close the descriptor to free it for other files. The file reopens it on next use."""
         if self._fd >= 0:
             fd, self._fd = self._fd, _CLOSED
             self._open_files.forget(self)
@@ -253,12 +261,12 @@ class LocalFile:
         return self._fd
 
     def adopt(self, fd: int) -> None:
-        """Take over a descriptor just opened."""
+        """Take ownership of a newly opened descriptor for this file."""
         self._fd = fd
         self._open_files.remember(self)
 
     def _finish_short_write(self, fd: int, data: bytes, position: int, written: int) -> None:
-        """Write the rest; a full disk says so now, and what got through is taken back."""
+        """Write the rest of `data` after a partial write. On failure, undo the write and raise."""
         try:
             while written < len(data):
                 more = os.pwrite(fd, data[written:], position + written)

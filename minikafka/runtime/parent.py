@@ -1,4 +1,4 @@
-"""Ending on a signal, or with the process that has started this one even if that is killed."""
+"""Helps a process shut down on a signal, or when its parent process exits or is killed."""
 
 import asyncio
 import os
@@ -11,26 +11,28 @@ _CHECK_INTERVAL_S: Final = 0.2
 
 
 def stop_signals() -> list[signal.Signals]:
-    """Those that ask for an orderly stop: SIGHUP too, unless nohup has had it ignored."""
+    """Return the signals that request a graceful shutdown. SIGHUP is excluded under nohup."""
     is_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return [signal.SIGTERM, signal.SIGINT, *([] if is_nohup else [signal.SIGHUP])]
 
 
 def is_detached() -> bool:
-    """Whether this process was started to outlive its parent: by `&`, nohup or setsid.
+    """Return whether this process was started to outlive its parent, with `&`, nohup or setsid.
 
-    To be called before signal handlers are installed. A script's `&` makes it ignore SIGINT, nohup
-    SIGHUP; an interactive shell and setsid give it a process group of its own.
+    Call this before installing signal handlers. A script's `&` makes the process ignore SIGINT, and
+    nohup makes it ignore SIGHUP. An interactive shell and setsid both make it a process group
+    leader.
     """
     handlers = (signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGHUP))
     return signal.SIG_IGN in handlers or os.getpgrp() == os.getpid()
 
 
 def parent_to_follow(asked: bool | None, *, is_temporary: bool, has_any_port: bool) -> int | None:
-    """The pid with whose end this process ends; None if it lives on.
+    """Return the parent's pid if this process should exit with its parent, and None otherwise.
 
-    Unless `asked` decides, a process with temporary data follows its parent if it is not detached,
-    or if only the reader of its standard output can know its port.
+    `asked` is the user's explicit choice. If it is None, only a process with temporary data exits
+    with its parent. It does so if it is not detached, or if its port was chosen automatically and
+    its standard output is a pipe, so that only the reader of the pipe knows the port.
     """
     if asked is None:
         asked = is_temporary and (not is_detached() or (has_any_port and _writes_to_pipe()))
@@ -46,9 +48,10 @@ def _writes_to_pipe() -> bool:
 
 
 def call_when_orphaned(parent: int | None, callback: Callable[[], object]) -> None:
-    """Have the running loop call back once `parent` has ended; never for None.
+    """Run `callback` on the event loop when the `parent` process exits. Do nothing for None.
 
-    It polls: Linux's parent death signal comes when the starting *thread* ends, and macOS has none.
+    This function polls. The parent death signal on Linux fires when the parent thread exits, not
+    the process, and macOS has no such signal.
     """
     if parent == os.getppid():
         loop = asyncio.get_running_loop()

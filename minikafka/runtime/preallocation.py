@@ -1,8 +1,8 @@
-"""Has the file system set room aside for a file that grows, ahead of its writes.
+"""Preallocates disk space for growing files, to reduce the CPU cost of writes.
 
-ext4 otherwise looks for room, and accounts for it, with each page written: 0.25 CPU-seconds per GB
-of 1 MB writes instead of 0.17. XFS does the same by itself, and more of it. The size of the file
-stays what was written; where this cannot be done, nothing is lost but the gain.
+Without preallocation, ext4 allocates space for each page as it is written. That costs 0.25 instead
+of 0.17 CPU-seconds per GB with 1 MB writes. XFS preallocates automatically and more aggressively.
+The file size does not change. Where preallocation is not supported, writes are only slower.
 """
 
 import os
@@ -11,18 +11,24 @@ from collections.abc import Callable
 from functools import cache
 
 FROM_BYTES = 8 << 20
-"""Smaller files get no room ahead: there may be thousands of them."""
+"""The minimum file size for preallocation. There may be thousands of smaller files."""
 _FRACTION = 8
 _MAX_BYTES = 16 << 20
 _MIN_FREE_RATIO = 64
-"""Only where the disk has this many times as much free: it must not fill up with unused room."""
+"""Space is preallocated only if the free disk space is at least this multiple of the amount.
+
+This keeps unused preallocations from filling the disk.
+"""
 _KEEP_SIZE = 1
 
 Fallocate = Callable[[int, int, int, int], int]
 
 
 def preallocate(fd: int, end: int) -> int:
-    """Set an eighth of what the file has aside, 16 MiB at most, behind `end`; how much that was."""
+    """Preallocate space after position `end`, and return the number of bytes preallocated.
+
+    The amount is one eighth of the file's size, up to 16 MiB.
+    """
     fallocate = _fallocate()
     size = min(end // _FRACTION, _MAX_BYTES)
     if fallocate is None or _free_bytes(fd) < _MIN_FREE_RATIO * size:
@@ -34,16 +40,19 @@ def _free_bytes(fd: int) -> int:
     try:
         status = os.fstatvfs(fd)
     except OSError:
-        return 0  # The writes will tell what is wrong with the disk.
+        return 0  # If the disk is failing, the next write will report it.
     return status.f_bavail * status.f_frsize
 
 
 @cache
 def _fallocate() -> Fallocate | None:
-    """fallocate(2), which `os` does not have (posix_fallocate changes the size); Linux only."""
+    """Return the C function fallocate(2), or None if it is unavailable. It exists only on Linux.
+
+    `os.posix_fallocate` is not a substitute, because it changes the file size.
+    """
     if sys.platform != "linux":
         return None
-    import ctypes  # 2.5 ms that a broker's start can do without
+    import ctypes  # Importing ctypes late saves 2.5 ms at startup.
 
     function = getattr(ctypes.CDLL(None), "fallocate", None)
     if function is not None:

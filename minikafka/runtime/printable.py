@@ -1,11 +1,11 @@
-"""Text from clients, made safe for a line of a log or a terminal."""
+"""Escapes text from clients so that it is safe to write to a log or a terminal."""
 
 
 def printable(text: str) -> str:
-    r"""Whatever does not show as itself is escaped as in Python: `\n`, `\x1b`, `\u202e`.
+    r"""Replace unprintable characters with Python escapes such as `\n`, `\x1b` and `\u202e`.
 
-    That is control and format characters (bidi, zero width), line separators, odd spaces, lone
-    surrogates and what Unicode has not assigned.
+    This covers control characters, format characters (bidirectional and zero-width), line
+    separators, unusual spaces, lone surrogates and unassigned code points.
     """
     if text.isprintable():
         return text

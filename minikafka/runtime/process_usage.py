@@ -1,4 +1,4 @@
-"""What this process uses of its machine. What only Linux tells is absent elsewhere."""
+"""Reports the resource usage of this process. Some values are only available on Linux."""
 
 import os
 import resource
@@ -10,7 +10,10 @@ from typing import NamedTuple
 
 
 class ProcessUsage(NamedTuple):
-    """`read_bytes` and `written_bytes` went to and from storage, not the page cache."""
+    """The CPU time, memory and disk I/O that this process has used.
+
+    `read_bytes` and `written_bytes` count I/O to the storage device, not to the page cache.
+    """
 
     cpu_s: float
     max_descriptors: int
@@ -20,7 +23,7 @@ class ProcessUsage(NamedTuple):
 
 
 def process_usage() -> ProcessUsage:
-    """As it is now; any thread may ask."""
+    """Return the current resource usage of this process. This is safe to call from any thread."""
     resident_kib, io = _numbers_in("status").get("VmRSS"), _numbers_in("io")
     return ProcessUsage(
         cpu_s=time.process_time(),
@@ -32,20 +35,20 @@ def process_usage() -> ProcessUsage:
 
 
 def thread_cpu_s() -> float:
-    """The CPU time of the calling thread."""
+    """Return the CPU time of the calling thread in seconds."""
     return time.thread_time()
 
 
 def open_descriptors() -> Iterator[object]:
-    """One item for each; they may be very many. Raises OSError."""
+    """Yield one item for each open file descriptor of this process. Raises `OSError`."""
     with os.scandir("/dev/fd") as entries:
-        next(entries, None)  # the listing has opened one itself
+        next(entries, None)  # Skip one entry, because the listing itself uses a descriptor.
         yield from entries
 
 
 def _numbers_in(name: str) -> dict[str, int]:
-    """The lines `key: number` of a file in /proc/self."""
-    with suppress(OSError):  # no Linux, or no descriptor is free
+    """Parse the `key: number` lines of a file in /proc/self."""
+    with suppress(OSError):  # This is not Linux, or no descriptor is available.
         lines = map(bytes.split, Path("/proc/self", name).read_bytes().splitlines())
         return {w[0][:-1].decode(): int(w[1]) for w in lines if len(w) > 1 and w[1].isdigit()}
     return {}

@@ -1,8 +1,8 @@
-"""Work that grows with the size of the cluster gives way to other requests (ADR 41).
+"""Splits long-running work into time slices, so that it does not block other requests (ADR 41).
 
-Such work is written as a generator with a bare `yield` after each item, and runs in slices of a few
-milliseconds, one in each turn of the loop. Anything may have changed behind a `yield`: the work
-goes over a copy of what it looks at, and checks that an item is still there.
+Work that grows with the size of the cluster is written as a generator with a bare `yield` after
+each item. It runs for a few milliseconds in each event loop iteration. Any state may change during
+a `yield`, so the generator must iterate over a copy and check that each item still exists.
 """
 
 import asyncio
@@ -17,27 +17,30 @@ from minikafka.runtime.tasks import let_loop_poll
 
 ResultT = TypeVar("ResultT")
 Steps: TypeAlias = Generator[None, None, ResultT]
-"""Work that yields wherever others may have a turn, and returns its result."""
+"""A generator that yields wherever its work may be paused, and finally returns its result."""
 
 _SLICE_NS: ContextVar[float] = ContextVar("slice_ns", default=2_000_000)
 
 
 def run_in_slices(steps: Steps[None]) -> None:
-    """Do the first slice now, which is all of most work, and the others in the turns to come.
+    """Run the first time slice of `steps` now, and the rest in later event loop iterations.
 
-    The work handles its own errors, and ends by itself when its owner has.
+    Most work finishes in the first slice. The generator must handle its own errors, and must stop
+    when its owner is closed.
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
     for _ in steps:
-        if abs(time_ns() - began_ns) >= slice_ns:  # the clock may have been set back
+        if abs(time_ns() - began_ns) >= slice_ns:  # The clock may have been set back.
             asyncio.get_running_loop().call_soon(run_in_slices, steps)
             return
 
 
 async def in_slices(steps: Iterator[None]) -> None:
-    """The same in the caller's task, which gets the errors and may be cancelled. It gives way at
-    the end too, so that the slices of consecutive works do not add up.
+    """Run `steps` in time slices in the calling task, which receives errors and can be cancelled.
+
+    This function also yields to the event loop at the end, so that consecutive calls do not add up
+    to one long slice.
     """
     time_ns, slice_ns = WALL_TIME_NS.get(), _SLICE_NS.get()
     began_ns = time_ns()
@@ -49,7 +52,7 @@ async def in_slices(steps: Iterator[None]) -> None:
 
 
 def at_once(steps: Steps[ResultT]) -> ResultT:
-    """Do all of the work now, for a caller that cannot wait."""
+    """Run `steps` to completion without yielding to the event loop, and return the result."""
     while True:
         try:
             next(steps)
@@ -60,7 +63,7 @@ def at_once(steps: Steps[ResultT]) -> ResultT:
 
 @contextmanager
 def slices_of(duration_ns: float = inf) -> Iterator[None]:
-    """Work that begins in the body has slices of this length; by default it is done at once."""
+    """Set the slice length for work started in the `with` block. The default disables slicing."""
     before = _SLICE_NS.set(duration_ns)
     try:
         yield

@@ -1,6 +1,6 @@
-"""Tells systemd how a service of `Type=notify` is doing, by the protocol of sd_notify(3).
+"""Reports the state of a `Type=notify` service to systemd, using the sd_notify(3) protocol.
 
-A message is one datagram of `NAME=value` lines, to the socket that `NOTIFY_SOCKET` names.
+Each message is a datagram of `NAME=value` lines, sent to the socket named by `NOTIFY_SOCKET`.
 """
 
 from __future__ import annotations
@@ -20,14 +20,16 @@ _EXTENSION: Final = "EXTEND_TIMEOUT_USEC=30000000"
 
 
 class SystemdNotifier:
-    """Owns the socket, the watchdog's timer, and the thread that asks for more time."""
+    """Sends status, readiness and watchdog notifications to systemd."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
-        """`environment` has `NOTIFY_SOCKET`: a path, or after `@` an abstract name."""
+        """Read `NOTIFY_SOCKET` from `environment`. It is a path, or `@` and an abstract socket
+        name.
+        """
         name = environment["NOTIFY_SOCKET"]
         self._address = "\0" + name[1:] if name.startswith("@") else name
         self._watchdog_s = _watchdog_s(environment)
-        # Made now: it must not depend on a free descriptor later.
+        # Create the socket now, because no descriptor may be available later.
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
         self._has_failed = False
@@ -35,8 +37,10 @@ class SystemdNotifier:
         self._extender: tuple[threading.Thread, threading.Event] | None = None
 
     def status(self, text: str, *, needs_time: bool = False) -> None:
-        """What `systemctl status` shows. With `needs_time` the timeout of the start is put off
-        until the next message, by a thread: such work may hold the event loop.
+        """Set the text that `systemctl status` shows.
+
+        If `needs_time` is true, keep extending the startup timeout until the next message. A thread
+        sends the extensions, because the startup work may block the event loop.
         """
         self._stop_extending()
         self._send(f"STATUS={text}", *([_EXTENSION] if needs_time else []))
@@ -47,19 +51,22 @@ class SystemdNotifier:
             thread.start()
 
     def ready(self, text: str) -> None:
-        """The start is over. The watchdog hears from the event loop, and so notices if it hangs."""
+        """Report that startup is complete, and start the watchdog notifications.
+
+        The event loop sends these notifications, so systemd notices if the loop hangs.
+        """
         self._stop_extending()
         self._send("READY=1", f"STATUS={text}")
         if self._watchdog_s:
             self._feed_watchdog()
 
     def stopping(self, text: str) -> None:
-        """The stop has begun."""
+        """Report that the service is shutting down."""
         self._stop_extending()
         self._send("STOPPING=1", f"STATUS={text}")
 
     def close(self) -> None:
-        """Say no more."""
+        """Stop sending notifications and close the socket."""
         self._stop_extending()
         if self._watchdog is not None:
             self._watchdog.cancel()
@@ -90,7 +97,10 @@ class SystemdNotifier:
 
 
 def _watchdog_s(environment: Mapping[str, str]) -> float:
-    """`WatchdogSec` if it is meant for this process (sd_watchdog_enabled(3)), else 0."""
+    """Return `WatchdogSec` in seconds, or 0 if the watchdog is not enabled for this process.
+
+    See sd_watchdog_enabled(3).
+    """
     microseconds, own = environment.get("WATCHDOG_USEC", ""), str(os.getpid())
     if not microseconds.isdecimal() or environment.get("WATCHDOG_PID", own) != own:
         return 0.0

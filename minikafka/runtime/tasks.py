@@ -1,4 +1,4 @@
-"""Supervised tasks: no task without an owner, no failure without a report."""
+"""Supervised asyncio tasks. Every task has an owner, and every failure is reported to it."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -7,7 +7,7 @@ from typing import Any
 
 
 async def yield_to_loop() -> None:
-    """Let everything else that is ready run once; long work does so between its slices."""
+    """Let all other ready callbacks and tasks run once. Call this between steps of long work."""
     loop = asyncio.get_running_loop()
     turned: asyncio.Future[None] = loop.create_future()
     loop.call_soon(_complete, turned)
@@ -15,7 +15,10 @@ async def yield_to_loop() -> None:
 
 
 async def let_loop_poll() -> None:
-    """The same at half the price: what the others schedule meanwhile may come after the caller."""
+    """Yield for one event loop iteration, at half the cost of `yield_to_loop`.
+
+    Callbacks that other tasks schedule in the meantime may run after the caller resumes.
+    """
     await asyncio.sleep(0)
 
 
@@ -25,7 +28,7 @@ def _complete(turned: "asyncio.Future[None]") -> None:
 
 
 def call_in_loop(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
-    """Call it now, or soon if the loop is running in another thread."""
+    """Call `callback` now, or schedule it on `loop` if that loop is running in another thread."""
     if loop.is_running() and asyncio._get_running_loop() is not loop:
         loop.call_soon_threadsafe(callback)
     else:
@@ -38,16 +41,17 @@ def _close(awaitable: object) -> None:
 
 
 async def fail_with(error: Exception) -> None:
-    """Raise `error`. As a task, it reports to the owner of its scope what failed outside of one."""
+    """Raise `error`. Spawn this in a `Scope` to report a failure from outside of a task."""
     raise error
 
 
 class Scope:
-    """Owns the tasks of one host: strong references, failures told at once, an end that waits.
+    """Owns the tasks of one component, reports their failures, and cancels them on close.
 
-    `on_failure(name, exception)` is called from the loop when a task ends with an exception other
-    than its own cancellation. The scope itself goes on: what a failure means is the owner's matter.
-    Each task begins with a copy of `context`, or without one with that of whoever spawns it.
+    The scope holds strong references to its tasks. When a task raises an exception other than its
+    own cancellation, the event loop calls `on_failure(name, exception)`. The other tasks keep
+    running, and the owner decides how to react. Each task starts with a copy of `context`, or by
+    default a copy of the spawning code's context.
     """
 
     __slots__ = ("_closed", "_on_failure", "_tasks", "context", "name")
@@ -61,7 +65,7 @@ class Scope:
         self.name = name
         self.context = context
         self._on_failure = on_failure
-        # A dict: tasks hash by identity, and an order that differs each run is no order.
+        # Use a dict for a deterministic order. Tasks hash by identity, so a set's order would vary.
         self._tasks: dict[asyncio.Task[Any], object] = {}
         self._closed = False
 
@@ -71,10 +75,12 @@ class Scope:
     def spawn(
         self, coroutine: Coroutine[Any, Any, Any], name: str, *, awaits: object = None
     ) -> asyncio.Task[Any]:
-        """Start a task; `name` appears in reports. RuntimeError once the scope is closed.
+        """Start a task. `name` appears in failure reports. Raises `RuntimeError` if the scope is
+        closed.
 
-        It begins after this call, also under an eager task factory: the caller can note it first.
-        `awaits` is what `coroutine` was handed to await: it is closed if the task never begins.
+        The task starts running only after this call returns, even with an eager task factory, so
+        the caller can record it first. `awaits` is an awaitable that was passed to `coroutine`. It
+        is closed if the task never starts.
         """
         if self._closed:
             coroutine.close()
@@ -84,11 +90,12 @@ class Scope:
         work = coroutine if loop.get_task_factory() is None else self._once_noted(coroutine)
         if self.context is None:
             task = loop.create_task(work, name=name)
-        else:  # not `context=`, which older task factories do not take
+        else:  # Older task factories do not accept `context=`.
             task = self.context.copy().run(loop.create_task, work, name=name)
         self._tasks[task] = awaits
         if work is not coroutine:
-            task.add_done_callback(lambda _: coroutine.close())  # it may never have begun
+            # The coroutine may never have started.
+            task.add_done_callback(lambda _: coroutine.close())
         task.add_done_callback(self._ended)
         return task
 
@@ -98,7 +105,7 @@ class Scope:
         return await coroutine
 
     async def close(self) -> None:
-        """Cancel every task and wait until all have ended; failures on the way are reported."""
+        """Cancel all tasks and wait for them to finish. Failures are reported to the owner."""
         self._closed = True
         tasks = [task for task in self._tasks if task is not asyncio.current_task()]
         for task in tasks:

@@ -1,6 +1,7 @@
-"""Appending to a log, as a leader or as a follower, and rolling: the only writer of batches.
+"""Appends batches to a log, on the leader or on a follower, and rolls new segments.
 
-Segment, indexes, leader epochs and producer state follow each batch in the same turn of the loop.
+All appends go through this module. The segment, the indexes, the leader epochs and the producer
+state are updated synchronously with each write.
 """
 
 from minikafka.protocol.types import Buffer
@@ -18,11 +19,15 @@ from minikafka.server.log.segments import LogSegments
 from minikafka.server.log.unflushed_files import UnflushedFiles
 
 _RECENT_BATCHES = 16
-"""Of so many the position is kept; who is further behind shares one search among more."""
+"""The number of recent batches whose file positions are cached.
+
+A consumer that is further behind needs an index lookup, but that lookup is amortized over more
+batches.
+"""
 
 
 class LogAppender:
-    """Writes to the active segment of one log and moves its log end offset."""
+    """Writes batches to the active segment of a log and advances the log end offset."""
 
     __slots__ = ("_leader_epochs", "_log", "_producers", "_segments", "_snapshots", "_unflushed")
 
@@ -45,10 +50,10 @@ class LogAppender:
     def append(
         self, batch: memoryview, header: BatchHeader, leader_epoch: int, wall_ms: int
     ) -> int:
-        """Append one validated batch as the leader; returns its base offset.
+        """Append a validated batch as the leader, and return its base offset.
 
-        Base offset and leader epoch are stamped into `batch` in place. A write that fails raises
-        OSError and leaves the log as it was, and the batch as it came.
+        The base offset and the leader epoch are written into `batch` in place. If the write fails,
+        this method raises `OSError`, leaves the log unchanged, and resets those two fields.
         """
         log, segments = self._log, self._segments
         base_offset = log.log_end_offset
@@ -56,7 +61,7 @@ class LogAppender:
         if not segments.has_room(header.max_timestamp, last_offset, len(batch), wall_ms):
             self._roll_if_due(header, base_offset, len(batch), wall_ms)
         if leader_epoch != segments.last_batch_epoch:
-            # Before the batch: what can fail must not fail when the batch is in the log.
+            # Do this before the write, because nothing may fail once the batch is in the log.
             self._begin_epoch(leader_epoch, base_offset)
         assign_offsets(batch, base_offset, leader_epoch)
         try:
@@ -70,12 +75,12 @@ class LogAppender:
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
     ) -> int:
-        """Append batches that have their offsets already, as a follower; returns the new log end.
+        """Append batches that were fetched from the leader, and return the new log end offset.
 
-        A truncated batch at the end, as fetches may have, is left out. Before anything is written
-        raises CorruptRecordError if a batch is damaged or does not follow, OffsetGapError if one
-        leaves offsets out and that must not be, BatchAroundStartError if the log, empty so far,
-        has to begin earlier.
+        A truncated batch at the end is ignored. All batches are checked before anything is written.
+        Raises `CorruptRecordError` if a batch is corrupt or overlaps the log, `OffsetGapError` if
+        offsets are skipped and `may_have_gaps` is false, and `BatchAroundStartError` if the log is
+        empty and the batch starts before the log start offset.
         """
         segments = self._segments
         found = self._require_consecutive(batches, may_have_gaps=may_have_gaps)
@@ -96,7 +101,9 @@ class LogAppender:
     def _require_consecutive(
         self, batches: Buffer, *, may_have_gaps: bool
     ) -> list[tuple[BatchHeader, memoryview]]:
-        """(header, bytes) of each batch, all of them checked: see `append_replicated`."""
+        """Check the batches as described in `append_replicated`, and return (header, bytes) for
+        each.
+        """
         log, view = self._log, memoryview(batches)
         end_offset = log.log_end_offset
         found = []
@@ -121,20 +128,21 @@ class LogAppender:
         return f"{self._log.topic}-{self._log.partition}"
 
     def _write(self, batches: list[tuple[BatchHeader, memoryview]]) -> None:
-        """Write batches that follow each other into the active segment by one system call."""
+        """Write consecutive batches to the active segment with one system call."""
         if not batches:
             return
         segments = self._segments
         for header, _ in batches:
             if header.partition_leader_epoch != segments.last_batch_epoch:
-                # Before the batches: what can fail must not fail when they are in the log.
+                # Do this before the write, because nothing may fail once the batches are in the
+                # log.
                 self._begin_epoch(header.partition_leader_epoch, header.base_offset)
         segments.active.file.append([batch for _, batch in batches])
         for header, batch in batches:
             self._batch_written(header, header.base_offset, batch)
 
     def _batch_written(self, header: BatchHeader, base_offset: int, batch: memoryview) -> None:
-        """Let segment, log end and producer state follow a batch that is in the file now."""
+        """Update the segment, the log end offset and the producer state after a write."""
         segments = self._segments
         segment, recent = segments.active, segments.recent_positions
         if len(recent) >= _RECENT_BATCHES:
@@ -156,24 +164,27 @@ class LogAppender:
             except OSError as error:
                 if not is_shortage(error):
                     raise
-                # The marker is in the log, and the index knows: its file follows with the flush.
+                # The marker is in the log and the entry is in memory. The next flush writes the
+                # index file.
             self._unflushed.add(index.path)
 
     def _begin_epoch(self, epoch: int, offset: int) -> None:
-        """The first batch of an epoch comes: from now on the checkpoint must know it."""
+        """Record a new leader epoch in the checkpoint file before its first batch is written."""
         log, epochs = self._log, self._leader_epochs
         if self._unflushed.is_directory_new and log.recovery_point <= log.log_start_offset:
-            # Records that outlive a loss of power are worth nothing without `partition.metadata`.
+            # Records that survive a power failure are unusable without `partition.metadata`.
             self._unflushed.request_flush()
         if epoch >= 0:
             epochs.assign(epoch, offset)
             if epochs.latest_start == offset:
-                epochs.dirty = True  # known since `assign_leader_epoch`, but not to the checkpoint
+                # `assign_leader_epoch` added this epoch in memory, but did not write the
+                # checkpoint.
+                epochs.dirty = True
             self._unflushed.write_leader_epochs(epochs)
         self._segments.last_batch_epoch = epoch
 
     def _roll_if_due(self, header: BatchHeader, base_offset: int, size: int, wall_ms: int) -> None:
-        """Roll, if the batch needs a new segment."""
+        """Roll a new segment if the batch cannot go into the active segment."""
         segments = self._segments
         segments.wall_ms = wall_ms
         last_offset = base_offset + header.last_offset_delta
@@ -183,10 +194,10 @@ class LogAppender:
             segments.set_roll_limits(header.max_timestamp)
 
     def roll(self, wall_ms: int, base_offset: int = -1) -> None:
-        """Seal the active segment and begin one at `base_offset` (at least the log end).
+        """Seal the active segment and start a new one at `base_offset`, or at the log end if later.
 
-        The sealed one's indexes and the producer state before the new one are written first. A
-        segment that would begin where an empty one does is that one.
+        The indexes of the sealed segment and a producer state snapshot are written first. If the
+        active segment is empty and already starts at that offset, nothing happens.
         """
         segments, unflushed = self._segments, self._unflushed
         segments.wall_ms = wall_ms

@@ -1,4 +1,4 @@
-"""Walking over batches inside of a file, header by header, with few and small reads."""
+"""Finds and iterates over the record batches in a segment file, using few and small reads."""
 
 import zlib
 from collections.abc import Iterator
@@ -16,11 +16,11 @@ from minikafka.runtime.disk import DataFile
 from minikafka.server.log.errors import CorruptLogError
 
 _SHORT_HEADER = Struct(">qi4xb6xi")
-"""Base offset, batch length, magic, last offset delta: what a search needs of a header."""
+"""The header fields needed for a search: base offset, batch length, magic and last offset delta."""
 
 _SHORT_HEADER_BYTES = _SHORT_HEADER.size
 _SEARCH_BYTES = 4096
-"""One read while going from header to header: about what lies between two index entries."""
+"""The read size for a header search, which is about the distance between two index entries."""
 
 _SCAN_BYTES = 1 << 20
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
@@ -31,7 +31,7 @@ _unpack_short_header = _SHORT_HEADER.unpack_from
 
 
 class NoBatchError(Exception):
-    """There is no whole batch at `position`; `reason` says what is there."""
+    """The file has no complete batch at `position`. `reason` describes what was found instead."""
 
     def __init__(self, position: int, reason: str) -> None:
         super().__init__(f"at byte {position}: {reason}")
@@ -42,11 +42,12 @@ class NoBatchError(Exception):
 def find_batch(
     file: DataFile, offset: int, position: int, end: int, expected_last_offset: int = -1
 ) -> tuple[int, int, int, int]:
-    """Go from the batch at `position` to the first that ends at `offset` or beyond.
+    """Scan forward from `position` to the first batch whose last offset is at least `offset`.
 
-    Returns (position, size in bytes, base offset, last offset) of it; at `end` of the file without
-    one (end, 0, offset, offset). `expected_last_offset` is what an index promised of the batch at
-    `position`. Raises NoBatchError where no batch can be, or another one than promised.
+    Return the batch's (position, size in bytes, base offset, last offset), or (end, 0, offset,
+    offset) if there is no such batch before `end`. `expected_last_offset` is the last offset that
+    the index records for the batch at `position`. Raises `NoBatchError` if the data is not a valid
+    batch or does not match the index.
     """
     if expected_last_offset >= 0 and position >= end:
         raise NoBatchError(position, f"the file has {end} bytes")
@@ -81,9 +82,10 @@ def find_batch(
 def batch_holding(
     file: DataFile, offset: int, position: int, last_offset: int
 ) -> tuple[int, int, int, int] | None:
-    """The batch at `position`, as `find_batch` gives it, if it holds `offset`; None if not.
+    """Return the batch at `position` if it contains `offset`, and None otherwise.
 
-    `last_offset` is what an index promised of it.
+    The result has the same form as in `find_batch`. `last_offset` is the last offset that the index
+    records for this batch.
     """
     chunk = file.pread(_SHORT_HEADER_BYTES, position)
     if len(chunk) < _SHORT_HEADER_BYTES:
@@ -97,7 +99,7 @@ def batch_holding(
 
 
 def begins_with_batch(data: bytes, base_offset: int) -> bool:
-    """Whether `data` begins with a whole batch of that base offset."""
+    """Return whether `data` starts with a complete batch that has the given base offset."""
     if len(data) < HEADER_BYTES:
         return False
     found, length, magic, _ = _unpack_short_header(data)
@@ -106,9 +108,10 @@ def begins_with_batch(data: bytes, base_offset: int) -> bool:
 
 
 def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of each batch of file[position:end]; raises NoBatchError if cut short.
+    """Yield (position, header) for each batch between `position` and `end` in the file.
 
-    Reads headers only, so that a walk over large batches costs one small read for each.
+    Only the headers are read, so a large batch costs one small read. Raises `NoBatchError` if a
+    batch is truncated or its header is invalid.
     """
     chunk = b""
     at = 0
@@ -128,10 +131,11 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
 def scan_batches(
     file: DataFile, path: str, end: int
 ) -> Iterator[tuple[int, BatchHeader, memoryview]]:
-    """(position, header, bytes) of each batch from the start, every CRC checked.
+    """Yield (position, header, bytes) for each batch in the file, and verify each CRC.
 
-    Raises NoBatchError at the first that is torn or damaged, CorruptLogError at one of the formats
-    that ended with Kafka 0.10: that is somebody's data and not for us to cut.
+    Raises `NoBatchError` at the first torn or corrupt batch. Raises `CorruptLogError` for the
+    message formats of Kafka 0.10 and earlier, because that is valid data which recovery must not
+    truncate.
     """
     position = 0
     chunk = memoryview(b"")
@@ -158,9 +162,10 @@ def scan_batches(
 
 
 def with_time(header: BatchHeader) -> BatchHeader:
-    """The header, with the first record's timestamp where the largest one is missing (-1 or 0).
+    """Return the header, replacing a missing maximum timestamp (-1 or 0) with the base timestamp.
 
-    Version 0.1.0 stored batches so whose producer had left it out; today's leaders do not (ADR 4).
+    minikafka 0.1.0 stored such headers when the producer omitted the maximum. Leaders now fill it
+    in (ADR 4).
     """
     if header.max_timestamp > 0 or header.base_timestamp <= 0 or header.has_delete_horizon:
         return header
@@ -168,9 +173,11 @@ def with_time(header: BatchHeader) -> BatchHeader:
 
 
 def _is_legacy(file: DataFile, position: int, header: BatchHeader) -> bool:
-    """Whether a message of format v0 or v1 is here, and not a batch whose page was torn behind its
-    length, with zeros where the magic would be: the CRC of a message (where a batch has its leader
-    epoch) covers all from the magic on.
+    """Return whether the data at `position` is a valid message in format v0 or v1.
+
+    A v2 batch that was torn after its length field also has a zero magic byte. The legacy CRC
+    distinguishes the two cases. It is stored where v2 has the leader epoch, and covers everything
+    from the magic byte on.
     """
     if header.magic not in _LEGACY_MAGICS or header.batch_length <= 0:
         return False
@@ -180,7 +187,7 @@ def _is_legacy(file: DataFile, position: int, header: BatchHeader) -> bool:
 
 
 def check_header(header: BatchHeader, position: int, end: int) -> None:
-    """NoBatchError unless a batch with this header can lie at `position` and end by `end`."""
+    """Raise `NoBatchError` if the header is invalid or the batch at `position` ends after `end`."""
     length = header.batch_length
     if header.magic != MAGIC or length < _MINIMUM_LENGTH or header.last_offset_delta < 0:
         raise NoBatchError(position, f"magic {header.magic}, length {length}")

@@ -1,9 +1,9 @@
-"""The small text files of a log directory: what is written into them, character by character.
+"""Encodes and decodes the checkpoint and metadata files of a log directory. It does no I/O.
 
-Encoders and decoders only; `Disk.replace*` writes them. Kafka refuses to start on a checkpoint that
-it cannot parse, so the grammar is exact: version `0`, the number of entries, one entry a line, a
-final newline. An empty file means "no entries", which is how Kafka creates them. Decoders raise
-ValueError with the reason.
+Kafka refuses to start if it cannot parse a checkpoint, so the format must match exactly: the
+version `0`, the number of entries, one entry per line, and a final newline. An empty file has no
+entries, and Kafka creates its checkpoints that way. The decoders raise `ValueError` for invalid
+content.
 """
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
@@ -28,12 +28,15 @@ _UUID_TEXT_LENGTH = 22
 
 
 def offsets_template(partitions: Iterable[TopicPartition]) -> bytes:
-    """The four `*-offset-checkpoint` files: `topic partition offset` a line, offsets as `%d`."""
+    """Return the contents of an `*-offset-checkpoint` file, with `%d` in place of each offset.
+
+    Each entry is a line of the form `topic partition offset`.
+    """
     return _encode_lines(f"{topic.replace('%', '%%')} {index} %d" for topic, index in partitions)
 
 
 def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
-    """The entries of such a file, ours or Kafka's."""
+    """Parse an `*-offset-checkpoint` file that was written by minikafka or by Kafka."""
     offsets = {}
     for topic, index, offset in _decode_lines(data, 3):
         offsets[topic, int(index)] = int(offset)
@@ -41,12 +44,12 @@ def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
 
 
 def encode_leader_epochs(entries: Iterable[tuple[int, int]]) -> bytes:
-    """`leader-epoch-checkpoint`: `epoch start_offset` a line, ascending."""
+    """Encode a `leader-epoch-checkpoint` file from ascending (epoch, start offset) pairs."""
     return _encode_lines(f"{epoch} {start}" for epoch, start in entries)
 
 
 def decode_leader_epochs(data: bytes) -> list[tuple[int, int]]:
-    """(epoch, start offset), ascending."""
+    """Parse a `leader-epoch-checkpoint` file into ascending (epoch, start offset) pairs."""
     entries = [(int(epoch), int(start)) for epoch, start in _decode_lines(data, 2)]
     for (epoch, start), (next_epoch, next_start) in pairwise(entries):
         if next_epoch <= epoch or next_start < start:
@@ -57,12 +60,12 @@ def decode_leader_epochs(data: bytes) -> list[tuple[int, int]]:
 
 
 def encode_partition_metadata(topic_id: UUID) -> bytes:
-    """`partition.metadata`: the topic id; no final newline, as Kafka leaves it."""
+    """Encode a `partition.metadata` file. As in Kafka, the file has no final newline."""
     return f"version: 0\ntopic_id: {uuid_text(topic_id)}".encode()
 
 
 def decode_partition_metadata(data: bytes) -> UUID:
-    """The topic id."""
+    """Return the topic id from a `partition.metadata` file."""
     for line in data.decode().splitlines():
         key, _, value = line.partition(":")
         if key.strip() == "topic_id":
@@ -71,10 +74,12 @@ def decode_partition_metadata(data: bytes) -> UUID:
 
 
 class MetaProperties:
-    """`meta.properties`: whose directory this is.
+    """The contents of `meta.properties`, which identifies the node and cluster that own a
+    directory.
 
-    Version 1 is written. Version 0, from the time of ZooKeeper, names the node `broker.id`.
-    `directory_id` is None in directories that Kafka formatted before 3.7.
+    minikafka writes version 1. Version 0 dates from ZooKeeper mode and stores the node id as
+    `broker.id`. `directory_id` is None if the directory was formatted by a Kafka version before
+    3.7.
     """
 
     def __init__(self, node_id: int, cluster_id: str, directory_id: UUID | None) -> None:
@@ -83,7 +88,6 @@ class MetaProperties:
         self.directory_id = directory_id
 
     def encode(self) -> bytes:
-        """The file content."""
         lines = ["#", f"node.id={self.node_id}"]
         if self.directory_id is not None:
             lines.append(f"directory.id={uuid_text(self.directory_id)}")
@@ -92,7 +96,7 @@ class MetaProperties:
 
     @classmethod
     def decode(cls, data: bytes) -> "MetaProperties":
-        """Parse the file; comments and order are free, the ids must be there."""
+        """Parse `meta.properties`. Raises `ValueError` if the node id or cluster id is missing."""
         values = {}
         for line in data.decode().splitlines():
             key, equals, value = line.strip().partition("=")
@@ -114,23 +118,26 @@ class MetaProperties:
 
 
 def encode_clean_shutdown(broker_epoch: int) -> bytes:
-    """`.kafka_cleanshutdown`: written as the last step of a clean stop."""
+    """Encode `.kafka_cleanshutdown`, the marker file that is written last in a clean shutdown."""
     return f'{{"version":0,"brokerEpoch":{broker_epoch}}}'.encode()
 
 
 def decode_clean_shutdown(data: bytes) -> int:
-    """The broker epoch, -1 if unreadable: only the marker's presence says "clean"."""
+    """Return the broker epoch from the clean shutdown marker, or -1 if it is unreadable.
+
+    An unreadable marker still indicates a clean shutdown.
+    """
     number = data.partition(b'"brokerEpoch":')[2].strip().rstrip(b"}").strip()
     return int(number) if number.isdigit() else -1
 
 
 def uuid_text(value: UUID) -> str:
-    """Kafka's text of an id: URL-safe base64 of its 16 bytes without padding, 22 characters."""
+    """Format a UUID as Kafka does: 22 characters of URL-safe base64 without padding."""
     return urlsafe_b64encode(value.bytes).decode().rstrip("=")
 
 
 def parse_uuid(text: str) -> UUID:
-    """The id of such a text."""
+    """Parse a UUID from Kafka's 22-character base64 form."""
     if len(text) != _UUID_TEXT_LENGTH:
         raise ValueError(f"{text!r} is no id of {_UUID_TEXT_LENGTH} characters")
     return UUID(bytes=urlsafe_b64decode(text + "=="))

@@ -1,10 +1,10 @@
-"""A log directory (`log.dirs`): whose it is, how it was left, and the logs in it.
+"""A log directory (an entry of `log.dirs`), with its identity, lock, checkpoints and logs.
 
-meta.properties                     node.id, cluster.id and the directory's own id, for life
-.lock                               held while a broker runs
-.kafka_cleanshutdown                written last at a clean stop, removed first at the start
-*-offset-checkpoint                 see `directory_checkpoints` and `compaction.cleaner_offsets`
-<topic>-<partition>/                one log each, see `partition_directories`
+meta.properties         the node id, the cluster id and the permanent directory id
+.lock                   locked while a broker is running
+.kafka_cleanshutdown    written last in a clean shutdown, and removed first at startup
+*-offset-checkpoint     see `directory_checkpoints` and `compaction.cleaner_offsets`
+<topic>-<partition>/    the log of one partition, see `partition_directories`
 """
 
 import logging
@@ -46,13 +46,15 @@ LOCK_FILE = ".lock"
 
 
 class LogDirectory:
-    """One locked log directory and the logs open in it.
+    """A locked log directory and the partition logs that are open in it.
 
-    `was_clean` says how the last run ended and `previous_broker_epoch` in which registration (-1
-    if unknown). `checkpoints` hold the offsets that outlive a restart, `cleaner_offsets` say how
-    far the logs are clean. `future_paths` are the copies that the last process had begun, for logs
-    that were to be moved here. `logs` may be read; it changes by `open_log`, `create_log`,
-    `schedule_delete` and `set_aside`.
+    `was_clean` is true if the previous run shut down cleanly, and `previous_broker_epoch` is the
+    broker epoch of that run (-1 if unknown). `checkpoints` holds the offsets that survive a
+    restart, and `cleaner_offsets` tracks the progress of compaction. `future_paths` lists the
+    unfinished copies of logs that the previous run was moving into this directory.
+
+    Treat `logs` as read-only. It is modified by `open_log`, `create_log`, `schedule_delete` and
+    `set_aside`.
     """
 
     def __init__(self, disk: Disk, path: str, lock: Lock, meta: MetaProperties) -> None:
@@ -65,7 +67,7 @@ class LogDirectory:
         self._may_have_deleted_files = False
         self.was_clean = False
         self.previous_broker_epoch = NO_BROKER_EPOCH
-        # (when to remove it, path) of partition directories renamed to `-delete`.
+        # These are (removal time, path) pairs for the partition directories renamed to `-delete`.
         self._deleted: list[tuple[int, str]] = []
         self.checkpoints = DirectoryCheckpoints(disk, path, self.logs)
         self.cleaner_offsets = CleanerOffsets(disk, path, self.logs)
@@ -74,7 +76,10 @@ class LogDirectory:
 
     @staticmethod
     def read_meta(disk: Disk, path: str) -> MetaProperties | None:
-        """Whose directory this is; None if it was never formatted. LogDirectoryError if unclear."""
+        """Read the directory's `meta.properties`. Return None if the directory is not formatted.
+
+        Raises `LogDirectoryError` if the file is invalid.
+        """
         file = f"{path}/{META_PROPERTIES}"
         if not disk.exists(file):
             return None
@@ -85,7 +90,10 @@ class LogDirectory:
 
     @staticmethod
     def write_meta(disk: Disk, path: str, meta: MetaProperties) -> None:
-        """Format the directory (making it), or complete what an old Kafka wrote."""
+        """Write `meta.properties`, creating the directory if necessary.
+
+        This formats a new directory, or updates a file that an old Kafka version wrote.
+        """
         disk.mkdir(path, parents=True)
         disk.replace_atomically_now(f"{path}/{META_PROPERTIES}", meta.encode())
 
@@ -93,9 +101,10 @@ class LogDirectory:
     def open(
         cls, disk: Disk, path: str, *, node_id: int, cluster_id: str | None = None
     ) -> "LogDirectory":
-        """Lock a formatted directory and read its checkpoints and marker; removes the marker.
+        """Lock a formatted directory, read its checkpoints, and consume its clean shutdown marker.
 
-        Raises LogDirectoryError if it is in use, another node's or cluster's, or unreadable.
+        Raises `LogDirectoryError` if the directory is in use, is unreadable, or belongs to another
+        node or cluster.
         """
         meta = cls.read_meta(disk, path)
         if meta is None:
@@ -119,16 +128,18 @@ class LogDirectory:
         if disk.exists(marker):
             directory.was_clean = True
             directory.previous_broker_epoch = decode_clean_shutdown(disk.read_bytes(marker))
-            # Durable before the first append: a marker over a torn log is worse than none.
+            # The removal must be durable before the first append. Otherwise a crash could leave a
+            # torn log that is marked as clean.
             disk.unlink(marker)
             disk.fsync_dir_now(path)
         return directory
 
     def scan(self, wall_ms: int) -> list[FoundPartition]:
-        """The partition directories here, by name, without the metadata log's.
+        """Return the partition directories, sorted by name and excluding the metadata log.
 
-        Directories renamed for deletion fall due at `wall_ms`; strays stay. Raises
-        LogDirectoryError for a folder that is none of these: Kafka refuses to start on one.
+        Directories that were renamed for deletion become due for removal at `wall_ms`. Stray
+        directories are kept. Like Kafka, this method rejects any other subdirectory, by raising
+        `LogDirectoryError`.
         """
         disk, path = self.disk, self.path
         found, deleted, future = scan_partitions(disk, path, was_clean=self.was_clean)
@@ -141,11 +152,11 @@ class LogDirectory:
     # -- logs -------------------------------------------------------------------------------------
 
     def space(self) -> tuple[int, int]:
-        """(size, usable bytes) of the volume that the directory lies on; raises OSError."""
+        """Return the total and usable bytes of this directory's volume. Raises `OSError`."""
         return self.disk.total_space(self.path), self.disk.free_space(self.path)
 
     def log_path(self, topic: str, partition: int) -> str:
-        """Where a partition's log lives."""
+        """Return the path of a partition's directory."""
         return f"{self.path}/{topic}-{partition}"
 
     def open_log(
@@ -158,7 +169,10 @@ class LogDirectory:
         producer_expiration_ms: int,
         random: Random | None = None,
     ) -> PartitionLog:
-        """Open a log that `scan` found, as clean as the directory was. CorruptLogError, OSError."""
+        """Open a log that `scan` found, and recover it if the last shutdown was not clean.
+
+        Raises `CorruptLogError` or `OSError` if the log cannot be opened.
+        """
         key = (topic, partition)
         assert key not in self.logs, f"{topic}-{partition} is open"
         log = PartitionLog.open(
@@ -179,7 +193,7 @@ class LogDirectory:
         return log
 
     def add(self, log: PartitionLog) -> None:
-        """Take an open log into use."""
+        """Register an open log with this directory."""
         self.logs[log.topic, log.partition] = log
         log.segments.on_files_deleted = self._note_deleted_files
         self._may_have_deleted_files |= bool(log.segments.deleted_files)
@@ -198,7 +212,10 @@ class LogDirectory:
         producer_expiration_ms: int,
         random: Random | None = None,
     ) -> PartitionLog:
-        """Make a new, empty log; an OSError leaves nothing of it. FileExistsError if it exists."""
+        """Create a new, empty log. Raises `FileExistsError` if its directory already exists.
+
+        After any other `OSError`, the partially created log is removed.
+        """
         path = self.log_path(topic, partition)
         self.disk.mkdir(path)
         self.checkpoints.forget(topic, partition, durably=True)
@@ -225,11 +242,12 @@ class LogDirectory:
         offset: int,
         is_wanted: Callable[[], bool] = lambda: True,
     ) -> None:
-        """Cut a log to end at `offset`; see `PartitionLog.truncate_to`.
+        """Truncate a log so that it ends at `offset`. See `PartitionLog.truncate_to`.
 
-        A checkpoint that promises more is lowered first: recovery after a crash would begin behind
-        what is written at the cut, or miss that the cut itself was lost. Nothing is cut if it is
-        not `is_wanted` any more by then.
+        Checkpoints beyond the new end are lowered first. Otherwise, recovery after a crash could
+        skip data that was written after the truncation, or fail to notice that the truncation was
+        lost. If `is_wanted` returns false after the checkpoints are written, the log is not
+        truncated.
         """
         bases = self.logs[topic, partition].segments.base_offsets
         base_offset = max((base for base in bases if base <= offset), default=offset)
@@ -244,7 +262,7 @@ class LogDirectory:
         offset: int,
         is_wanted: Callable[[], bool] = lambda: True,
     ) -> None:
-        """Empty a log and let it begin at `offset`, lowering the checkpoints first."""
+        """Lower a log's checkpoints, then delete all of its data and restart it at `offset`."""
         await self.checkpoints.lower((topic, partition), offset, offset)
         if is_wanted():
             self.logs[topic, partition].truncate_fully_and_start_at(offset)
@@ -252,19 +270,22 @@ class LogDirectory:
     def schedule_delete(
         self, topic: str, partition: int, unique: UUID, *, wall_ms: int, delay_ms: int
     ) -> None:
-        """Take a log out of use and rename its directory; `purge` removes it after the delay."""
+        """Close a log and rename its directory. `purge` removes the directory after `delay_ms`."""
         path = self._rename(topic, partition, unique, DELETE_SUFFIX)
         self.checkpoints.forget(topic, partition)
         self._deleted.append((wall_ms + delay_ms, path))
 
     def discard_future(self, path: str, wall_ms: int) -> None:
-        """Give up the copy of a log that was to be moved here. OSError."""
+        """Schedule the unfinished copy of a moving log for deletion. Raises `OSError`."""
         deleted = path.removesuffix(FUTURE_SUFFIX) + DELETE_SUFFIX
         self.disk.rename(path, deleted)
         self._deleted.append((wall_ms, deleted))
 
     def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
-        """Rename the directory of a partition that is not this broker's; returns the new path."""
+        """Mark the directory of a partition that this broker does not host as stray.
+
+        Return the directory's new path.
+        """
         path = self._rename(topic, partition, unique, STRAY_SUFFIX)
         _LOG.warning("%s: not in the metadata of this broker, set aside", path)
         return path
@@ -278,12 +299,12 @@ class LogDirectory:
         return path
 
     async def purge(self, wall_ms: int) -> None:
-        """Remove directories and segments whose delay is over."""
+        """Remove the deleted partition directories and segments whose deletion delay has passed."""
         due = [path for due_ms, path in self._deleted if due_ms <= wall_ms]
         self._deleted = [entry for entry in self._deleted if entry[0] > wall_ms]
         if due:
             await self.disk.remove(due)
-        if self._may_have_deleted_files:  # spares an idle broker a look at every log
+        if self._may_have_deleted_files:  # The flag saves an idle broker from checking every log.
             logs = [log for log in self.logs.values() if log.segments.deleted_files]
             self._may_have_deleted_files = bool(logs)
             for log in logs:
@@ -298,9 +319,10 @@ class LogDirectory:
         broker_epoch: int = NO_BROKER_EPOCH,
         high_watermarks: Mapping[TopicPartition, int] | None = None,
     ) -> None:
-        """Close all logs and unlock; a clean close ends with the marker, after all is durable.
+        """Close all logs and release the lock.
 
-        An OSError on the way leaves no marker, so the next start recovers.
+        A clean close flushes everything and then writes the clean shutdown marker. If an `OSError`
+        occurs, no marker is written, so the next startup runs recovery.
         """
         try:
             unsynced: list[str] = []

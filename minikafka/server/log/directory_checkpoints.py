@@ -1,8 +1,8 @@
-"""The offsets that a log directory keeps for each of its logs, and when they must be durable.
+"""The checkpoint files in which a log directory stores offsets for each of its logs.
 
-recovery-point-offset-checkpoint    below it all is flushed: where recovery begins
-log-start-offset-checkpoint         where logs start that do not start at 0
-replication-offset-checkpoint       high watermarks
+recovery-point-offset-checkpoint    the offset up to which each log has been flushed
+log-start-offset-checkpoint         the start offset of each log that does not start at 0
+replication-offset-checkpoint       the high watermarks
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,7 +15,10 @@ from minikafka.server.log.partition_log import PartitionLog
 
 
 class DirectoryCheckpoints:
-    """The checkpoints of the open `logs` in `path`. `high_watermarks` are those of the last run."""
+    """The checkpoints for the open `logs` in the log directory `path`.
+
+    `high_watermarks` holds the values that the previous run stored.
+    """
 
     def __init__(self, disk: Disk, path: str, logs: Mapping[TopicPartition, PartitionLog]) -> None:
         self._logs = logs
@@ -25,14 +28,14 @@ class DirectoryCheckpoints:
         self.high_watermarks = self._high_watermarks.offsets
 
     def had_records(self, topic: str, partition: int) -> bool:
-        """Whether a log of this partition has been flushed here, though it may be gone by now."""
+        """Return whether records of the partition were flushed here, even if its log is gone."""
         return self.recovery_points.offsets.get((topic, partition), 0) > 0
 
     def forget(self, topic: str, partition: int, *, durably: bool = False) -> None:
-        """What the checkpoints say of a partition is void: its log was another topic's.
+        """Drop a partition's checkpoint entries, because they belong to a deleted topic.
 
-        `durably` before a new log of that name is made: a crash must not give it the beginning of
-        the other one.
+        Pass `durably` before creating a new log with the same name. Otherwise, after a crash, the
+        new log could inherit the old log's start offset.
         """
         self.high_watermarks.pop((topic, partition), None)
         for checkpoint in (self.log_start_offsets, self.recovery_points):
@@ -42,8 +45,8 @@ class DirectoryCheckpoints:
                 checkpoint.forget((topic, partition))
 
     async def lower(self, key: TopicPartition, recovery_point: int, log_start_offset: int) -> None:
-        """Return when the files promise no more than this of a log that is to be truncated."""
-        # Again if they were written meanwhile, by `write_recovery_points`: the log is not cut yet.
+        """Lower a log's checkpointed offsets to at most these values, before truncating the log."""
+        # Repeat if a periodic checkpoint raised the offsets again, as the log is not truncated yet.
         while self.recovery_points.exceeds(key, recovery_point) or self.log_start_offsets.exceeds(
             key, log_start_offset
         ):
@@ -51,21 +54,23 @@ class DirectoryCheckpoints:
             await self.log_start_offsets.lower(key, log_start_offset)
 
     async def write_recovery_points(self) -> None:
-        """Checkpoint how far each log is flushed (each 60 s in Kafka)."""
+        """Write the recovery point of each log to disk. Kafka does this every 60 seconds."""
         points = {key: log.recovery_point for key, log in self._logs.items()}
         await self.recovery_points.write(points)
 
     async def write_log_start_offsets(self) -> None:
-        """Checkpoint where each log starts (each 60 s in Kafka).
+        """Write the start offset of each log to disk. Kafka does this every 60 seconds.
 
-        Kafka leaves out those that start with their first segment. But a loss of power may bring
-        back segments that have just been deleted.
+        Kafka omits logs that start at the base of their first segment. minikafka includes them,
+        because a power failure may restore recently deleted segments.
         """
         starts = {key: log.log_start_offset for key, log in self._logs.items()}
         await self.log_start_offsets.write({key: at for key, at in starts.items() if at})
 
     async def keep_log_starts(self, partitions: Iterable[TopicPartition]) -> None:
-        """Return when no crash brings back records below the present starts of these logs."""
+        """Make the start offsets of these logs durable, so that a crash restores no deleted
+        records.
+        """
         wanted, durable = list(partitions), self.log_start_offsets.durable
         while any(
             self._logs[key].log_start_offset > durable.get(key, 0)
@@ -76,5 +81,5 @@ class DirectoryCheckpoints:
             durable = self.log_start_offsets.durable
 
     async def write_high_watermarks(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """Checkpoint the high watermarks (each 5 s in Kafka)."""
+        """Write the high watermarks to disk. Kafka does this every 5 seconds."""
         await self._high_watermarks.write(offsets)

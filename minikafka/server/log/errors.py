@@ -1,4 +1,4 @@
-"""What can be wrong with the files of a log."""
+"""Exceptions for problems with log files and log directories."""
 
 from errno import EDQUOT, ENOSPC
 from shlex import quote
@@ -8,11 +8,11 @@ from minikafka.runtime.descriptors import lacks_descriptors
 
 
 class CorruptLogError(KafkaError):
-    """A file that holds something else than its format allows and that recovery must not cut.
+    """A log file is corrupt in a way that recovery must not fix by truncation.
 
-    `path` names the file, `offset` the record offset or byte position at fault, `reason` the fault.
-    To a client of a running broker it is 2 CORRUPT_MESSAGE of that partition, the others go on; a
-    start ends with it.
+    `path` is the file, `offset` is the affected record offset or byte position, and `reason`
+    describes the problem. A running broker returns `CORRUPT_MESSAGE` for the affected partition and
+    keeps serving the others. At startup, this error is fatal.
     """
 
     def __init__(self, path: str, offset: int, reason: str) -> None:
@@ -23,7 +23,10 @@ class CorruptLogError(KafkaError):
 
 
 class LogDirectoryError(Exception):
-    """A log directory that must not be used: another node's, in use, or holding foreign folders."""
+    """A log directory cannot be used.
+
+    For example, it belongs to another node, is locked, or contains unexpected subdirectories.
+    """
 
     def __init__(self, path: str, reason: str) -> None:
         super().__init__(f"{path}: {reason}")
@@ -32,16 +35,19 @@ class LogDirectoryError(Exception):
 
 
 class LogChangedError(Exception):
-    """The log was cut, deleted or closed under a pass of compaction, which is given up."""
+    """A compaction pass was abandoned because its log was truncated, deleted or closed."""
 
 
 class OffsetGapError(Exception):
-    """Batches leave offsets out: recovery must know that this may be before they are written."""
+    """Replicated batches skip offsets, but the log is not yet marked as allowed to have gaps."""
 
 
 class BatchAroundStartError(Exception):
-    """The first batch for an empty log begins before the log does and ends behind its start: the
-    leader's records have been deleted up to somewhere in the middle of that batch."""
+    """The first replicated batch for an empty log starts before the log start offset.
+
+    This happens when records on the leader were deleted up to an offset in the middle of that
+    batch.
+    """
 
     def __init__(self, base_offset: int) -> None:
         super().__init__(f"a batch that begins at {base_offset}")
@@ -49,11 +55,11 @@ class BatchAroundStartError(Exception):
 
 
 def is_shortage(error: OSError) -> bool:
-    """Whether there is merely no room or no descriptor: nothing is damaged, and it passes."""
+    """Return whether `error` is a temporary lack of disk space or file descriptors."""
     return error.errno in (ENOSPC, EDQUOT) or lacks_descriptors(error)
 
 
 def repair_hint(directory: str) -> str:
-    """For a log line about damage in the partition that lies in `directory`."""
+    """Return the instructions for repairing the partition in `directory`, for a log message."""
     command = f"minikafka storage repair {quote(directory)}"
     return f"to skip what is broken, stop the node and run: {command}"

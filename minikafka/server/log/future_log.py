@@ -1,6 +1,7 @@
-"""A copy of a log in another log directory, made while the log is in use (AlterReplicaLogDirs).
+"""Copies a live log to another log directory, for AlterReplicaLogDirs.
 
-It lies in `<topic>-<partition>.<32 hex>-future`, as Kafka's, until it takes the place of the log.
+As in Kafka, the copy is called a future log. It is stored in `<topic>-<partition>.<32 hex>-future`
+until it replaces the original.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ COPIED_AT_ONCE_BYTES = 256 << 10
 def create_future_log(
     directory: LogDirectory, source: PartitionLog, topic_id: UUID, unique: UUID, wall_ms: int
 ) -> PartitionLog:
-    """Begin an empty copy of `source` in `directory`. OSError."""
+    """Create an empty future log for `source` in `directory`. Raises `OSError`."""
     disk = directory.disk
     name = name_out_of_use(source.topic, source.partition, unique, FUTURE_SUFFIX)
     path = f"{directory.path}/{name}"
@@ -33,9 +34,9 @@ def create_future_log(
 
 
 def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
-    """Copy what comes next; how many bytes, 0 when there is nothing more.
+    """Copy the next batches to the future log. Return the bytes copied, or 0 if it has caught up.
 
-    Raises CorruptRecordError for a damaged batch, OSError.
+    Raises `CorruptRecordError` for a corrupt batch and `OSError` for a disk failure.
     """
     if future.log_end_offset < source.log_start_offset:
         future.truncate_fully_and_start_at(source.log_start_offset)
@@ -58,10 +59,10 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
 def replace_log(
     directory: LogDirectory, future: PartitionLog, source: PartitionLog, wall_ms: int
 ) -> PartitionLog:
-    """Let a complete copy become the log of its partition in `directory`; returns it, opened anew.
+    """Promote a complete future log to be the partition's log, and return the reopened log.
 
-    It is durable first, with its name: only then may `source` go. That blocks for as long as it
-    takes to flush what has come since the last flush. OSError.
+    The copy and its new name are flushed first, because only then may `source` be deleted. The call
+    blocks while the data since the last flush is written. Raises `OSError` on failure.
     """
     disk = directory.disk
     topic, partition = source.topic, source.partition
@@ -73,7 +74,8 @@ def replace_log(
         disk.fsync_dir_now(directory.path)
         log = _open(directory, path, source, wall_ms)
     except OSError:
-        disk.rename(path, future.directory)  # there is one log of a replica, the other one
+        # Undo the rename, so that the source remains the replica's only log.
+        disk.rename(path, future.directory)
         raise
     log.may_have_gaps = source.may_have_gaps
     directory.add(log)

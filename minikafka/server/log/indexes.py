@@ -1,11 +1,12 @@
-"""The two sparse indexes of a segment, in memory and in Kafka's file layout.
+"""The sparse offset index and time index of a segment, in memory and in Kafka's file format.
 
-A segment gets an entry whenever more than `index.interval.bytes` (4096) were appended since the
-last one, just before the batch that follows. The offset index then notes (last offset of that
-batch − base offset, its position) in 8 bytes, the time index (largest timestamp so far, the last
-offset of the batch that has it) in 12 bytes. Big endian, ascending, no padding.
+A batch gets index entries if more than `index.interval.bytes` (4096) were appended since the
+previous entries. An offset index entry has 8 bytes: the batch's last offset relative to the
+segment's base offset, and the batch's position. A time index entry has 12 bytes: the largest
+timestamp so far, and the relative last offset of the batch with that timestamp. Entries are
+big-endian, in ascending order, without padding.
 
-The arrays are all that lookups need: bisect in C over what the files will hold at the next roll.
+Lookups use `bisect` on in-memory arrays. The files are written when the segment rolls.
 """
 
 from array import array
@@ -17,21 +18,24 @@ OFFSET_ENTRY_BYTES = 8
 TIME_ENTRY_BYTES = 12
 
 _SPARSE_BYTES = 8192
-"""Twice `index.interval.bytes` (by default): what lies between such entries is one batch."""
+"""Twice the default `index.interval.bytes`.
+
+Index entries that are at least this far apart usually have a single batch between them.
+"""
 
 _INT32_BYTES = array("i").itemsize
 assert _INT32_BYTES == 4, "array('i') must hold 32-bit integers"
 
 
 class TimeEntry(NamedTuple):
-    """`offset` is absolute: the last offset of the batch that brought `timestamp` (ms)."""
+    """A timestamp in ms, and the absolute last offset of the batch that contains it."""
 
     timestamp: int
     offset: int
 
 
 class OffsetIndex:
-    """Relative last offsets and positions, two parallel arrays."""
+    """Maps the relative last offsets of batches to file positions, using two parallel arrays."""
 
     __slots__ = ("offsets", "positions")
 
@@ -43,14 +47,15 @@ class OffsetIndex:
         return len(self.offsets)
 
     def add(self, relative_offset: int, position: int) -> None:
-        """Note that the batch at `position` ends with `relative_offset`."""
+        """Add an entry for the batch at `position`, whose last offset is `relative_offset`."""
         self.offsets.append(relative_offset)
         self.positions.append(position)
 
     def lookup(self, relative_offset: int) -> tuple[int, int]:
-        """(relative offset, position) of the last entry not beyond it; (-1, 0) before the first.
+        """Return the last (relative offset, position) entry at or before `relative_offset`.
 
-        What is negative in a damaged file comes out as a number that no segment reaches.
+        Return (-1, 0) if there is none. Negative values from a corrupt file are returned as
+        unsigned numbers, which are too large for any segment.
         """
         at = bisect_right(self.offsets, relative_offset)
         if not at:
@@ -58,10 +63,11 @@ class OffsetIndex:
         return self.offsets[at - 1] & 0xFFFFFFFF, self.positions[at - 1] & 0xFFFFFFFF
 
     def batch_reaching(self, relative_offset: int) -> tuple[int, int] | None:
-        """(relative last offset, position) of the one batch that can hold `relative_offset`.
+        """Return the (relative last offset, position) of the batch that probably has the offset.
 
-        Only where entries lie further apart than small batches would put them: then each batch
-        has its entry, and the first one that reaches the offset is likely to hold it.
+        This shortcut applies only where the entries are far apart. There, each batch has its own
+        entry, so the first entry that reaches `relative_offset` is likely the right batch.
+        Otherwise, return None.
         """
         at = bisect_left(self.offsets, relative_offset)
         if at == 0 or at == len(self.offsets):
@@ -72,8 +78,10 @@ class OffsetIndex:
         return self.offsets[at], position
 
     def start_of_cut_batch(self, position: int) -> int:
-        """Where the batch begins that `position` cuts, if entries lie so far apart that what would
-        be lost with it is little; else `position` itself.
+        """Return the start of the batch that contains `position`, if the index can determine it.
+
+        That is possible where the entries are so far apart that each batch has its own entry.
+        Otherwise, return `position` unchanged.
         """
         at = bisect_right(self.positions, position)
         if at == 0 or at == len(self.positions):
@@ -82,13 +90,13 @@ class OffsetIndex:
         return start if self.positions[at] - start >= _SPARSE_BYTES else position
 
     def truncate(self, relative_offset: int) -> None:
-        """Drop the entries of `relative_offset` and beyond."""
+        """Remove the entries at or after `relative_offset`."""
         at = bisect_left(self.offsets, relative_offset)
         del self.offsets[at:]
         del self.positions[at:]
 
     def encode(self) -> bytes:
-        """The file content."""
+        """Return the contents of the `.index` file."""
         cells = array("i", bytes(OFFSET_ENTRY_BYTES * len(self.offsets)))
         cells[0::2] = self.offsets
         cells[1::2] = self.positions
@@ -96,7 +104,7 @@ class OffsetIndex:
 
     @classmethod
     def decode(cls, data: bytes) -> "OffsetIndex":
-        """Read file content, without a partial last entry or the zeros of a preallocated file."""
+        """Parse an `.index` file, ignoring a partial last entry and preallocated zeros."""
         cells = _from_big_endian(data[: len(data) - len(data) % OFFSET_ENTRY_BYTES])
         index = cls()
         index.offsets = cells[0::2]
@@ -108,7 +116,7 @@ class OffsetIndex:
 
 
 class TimeIndex:
-    """Timestamps and relative offsets, ascending in both."""
+    """Maps timestamps to relative offsets. Both are in ascending order."""
 
     __slots__ = ("offsets", "timestamps")
 
@@ -120,32 +128,31 @@ class TimeIndex:
         return len(self.timestamps)
 
     def add(self, timestamp: int, relative_offset: int) -> None:
-        """Note the largest timestamp so far; ignored unless it is larger than the last entry's."""
+        """Add an entry, unless `timestamp` is not larger than the last entry's timestamp."""
         if timestamp > (self.timestamps[-1] if self.timestamps else -1):
             self.timestamps.append(timestamp)
             self.offsets.append(relative_offset)
 
     def last(self) -> tuple[int, int]:
-        """(timestamp, relative offset) of the last entry; (-1, 0) when empty."""
+        """Return the last (timestamp, relative offset) entry, or (-1, 0) if the index is empty."""
         return (self.timestamps[-1], self.offsets[-1]) if self.timestamps else (-1, 0)
 
     def lookup(self, timestamp: int) -> tuple[int, int]:
-        """(timestamp, relative offset) of the last entry that is not later; (-1, 0) before the
-        first.
+        """Return the last (timestamp, relative offset) entry at or before `timestamp`, or (-1, 0).
 
-        No record up to that entry, other than in its own batch, can be later than `timestamp`.
+        No record before that entry's batch has a timestamp later than `timestamp`.
         """
         at = bisect_right(self.timestamps, timestamp)
         return (self.timestamps[at - 1], self.offsets[at - 1]) if at else (-1, 0)
 
     def truncate(self, relative_offset: int) -> None:
-        """Drop the entries of `relative_offset` and beyond."""
+        """Remove the entries at or after `relative_offset`."""
         at = bisect_left(self.offsets, relative_offset)
         del self.timestamps[at:]
         del self.offsets[at:]
 
     def encode(self) -> bytes:
-        """The file content."""
+        """Return the contents of the `.timeindex` file."""
         cells = array("i", bytes(TIME_ENTRY_BYTES * len(self.timestamps)))
         halves = _from_big_endian(_big_endian(self.timestamps))
         cells[0::3] = halves[0::2]
@@ -155,7 +162,7 @@ class TimeIndex:
 
     @classmethod
     def decode(cls, data: bytes) -> "TimeIndex":
-        """Read file content, without a partial last entry or the zeros of a preallocated file."""
+        """Parse a `.timeindex` file, ignoring a partial last entry and preallocated zeros."""
         cells = _from_big_endian(data[: len(data) - len(data) % TIME_ENTRY_BYTES])
         halves = array("i", bytes(8 * (len(cells) // 3)))
         halves[0::2] = cells[0::3]

@@ -1,10 +1,10 @@
-"""What was in the files when the log was opened is verified before it is served.
+"""Verifies the data that already existed when a log was opened, before serving it to clients.
 
-A batch's CRC covers its records, not its base offset and leader epoch, which leaders stamp; and no
-index has a checksum. But all of these repeat each other: batches follow each other in offset and
-epoch, an index entry names a batch, an aborted transaction follows from the batches of its
-producer. Where they contradict each other the log room reports it, makes the index anew, or
-refuses the read with CORRUPT_MESSAGE. What this process has written itself is believed.
+A batch's CRC does not cover its base offset or leader epoch, and the indexes have no checksums.
+However, this data is redundant and can be cross-checked. Offsets and epochs increase from batch to
+batch, each index entry refers to a batch, and aborted transactions can be derived from the batches.
+On a mismatch, the broker logs an error and either rebuilds the index or fails the read with
+`CORRUPT_MESSAGE`. Data that this process wrote itself is trusted.
 """
 
 import logging
@@ -31,9 +31,10 @@ _unpack_length = Struct(">8xi").unpack_from
 def verify_preexisting(
     segment: Segment, position: int, end: int, end_offset: int, epochs: LeaderEpochs
 ) -> None:
-    """Verify the headers of the batches in [position, end), unless that was done before.
+    """Verify the batch headers in [position, end), unless they have already been verified.
 
-    They must be batches, in order, of their epochs and below `end_offset`. Raises CorruptLogError.
+    The batches must be in offset order, match the leader epoch cache, and end below `end_offset`.
+    Raises `CorruptLogError` otherwise.
     """
     end = min(end, segment.preexisting_bytes)
     if segment.verified_from <= position and end <= segment.verified_to:
@@ -44,7 +45,7 @@ def verify_preexisting(
     stop = segment.size
     try:
         for at, header in walk_headers(segment.file, start, segment.size):
-            # The batch behind the last one is looked at, too: it may be the last one that is wrong.
+            # Also check the following batch, because it can reveal a wrong offset in the last one.
             if header.base_offset < next_offset:
                 raise NoBatchError(at, f"offset {header.base_offset} after {next_offset - 1}")
             if at >= end:
@@ -66,9 +67,10 @@ def verify_preexisting(
 
 
 def intact_size(segment: Segment, position: int, size: int) -> int:
-    """How many of `size` bytes from `position` lie before a batch that does not fit its CRC.
+    """Return how many of the `size` bytes at `position` come before the first CRC mismatch.
 
-    The headers have been verified. Raises CorruptLogError if the first batch is such a one.
+    The headers must already be verified. Raises `CorruptLogError` if the first batch has a wrong
+    CRC.
     """
     end, intact = min(position + size, segment.preexisting_bytes), segment.intact
     if not intact.start <= position <= intact.stop:
@@ -77,7 +79,7 @@ def intact_size(segment: Segment, position: int, size: int) -> int:
     while at + HEADER_BYTES <= len(data):
         batch_end = at + LOG_OVERHEAD_BYTES + _unpack_length(data, at)[0]
         if batch_end > len(data):
-            break  # readers drop a batch that is cut short
+            break  # Clients ignore a truncated batch.
         if not has_valid_crc(data[at:batch_end]):
             size = intact.stop + at - position
             break
@@ -89,10 +91,11 @@ def intact_size(segment: Segment, position: int, size: int) -> int:
 
 
 def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
-    """Check the CRC of the batch that a read begins with, if the read before began there too.
+    """Check the CRC of the first batch of a read if the previous read started at the same position.
 
-    What breaks while this process runs is noticed by readers alone. One that cannot get past a
-    batch asks for it again: then the log must say what is wrong. Raises CorruptLogError.
+    Only clients notice corruption that occurs while the broker is running. A client that cannot get
+    past a batch fetches it again, which lets the broker detect and log the problem. Raises
+    `CorruptLogError` on a mismatch.
     """
     is_repeated, segment.last_read_position = segment.last_read_position == position, position
     if is_repeated and position != segment.crc_verified_position:
@@ -104,9 +107,10 @@ def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
 def verified_aborted_transactions(
     segments: Sequence[Segment], segment: Segment, snapshots: ProducerSnapshots
 ) -> Sequence[AbortedTransaction]:
-    """A segment's aborted transactions as its file has them, or as they follow from the batches.
+    """Return a segment's aborted transactions, rebuilding the index if it is missing entries.
 
-    The file may know more: of transactions whose records compaction has removed.
+    Extra entries in the index file are allowed, because compaction may have removed the records of
+    those transactions.
     """
     index = segment.transaction_index
     known = index.entries()

@@ -1,7 +1,8 @@
-"""The leader epochs of a log that is opened: from their checkpoint if the batches agree with it.
+"""Loads the leader epoch checkpoint when a log is opened, and verifies it against the batches.
 
-The checkpoint has no checksum, but every batch carries its leader epoch: what an entry says can be
-looked up. A checkpoint that is damaged or contradicts the batches is made anew from their headers.
+The checkpoint has no checksum, but each batch stores its leader epoch, so the entries can be
+cross-checked. A checkpoint that is corrupt or contradicts the batches is rebuilt from the batch
+headers.
 """
 
 import logging
@@ -20,7 +21,10 @@ _LOG = logging.getLogger("minikafka.log")
 
 
 def read_leader_epochs(disk: Disk, directory: str) -> LeaderEpochs | None:
-    """The checkpoint's epochs, none without a file; None if it is damaged."""
+    """Read the leader epoch checkpoint. Return None if it is corrupt.
+
+    A missing file results in an empty cache.
+    """
     path = f"{directory}/{LEADER_EPOCHS}"
     try:
         return LeaderEpochs(decode_leader_epochs(disk.read_bytes(path)))
@@ -38,9 +42,9 @@ def verified_leader_epochs(
     log_start_offset: int,
     log_end_offset: int,
 ) -> LeaderEpochs:
-    """`epochs`, or those that the batches have if they contradict it.
+    """Return `epochs` if it matches the batches, and otherwise rebuild it from the batches.
 
-    Batches that cannot be read are passed over: whoever reads them is told.
+    Unreadable batches are skipped. A client that fetches them gets an error.
     """
     if epochs is not None:
         fault = _contradiction(epochs, segments, log_start_offset, log_end_offset)
@@ -59,9 +63,10 @@ def verified_leader_epochs(
 def _read_from_batches(
     segments: Sequence[Segment], log_end_offset: int, latest: int
 ) -> LeaderEpochs:
-    """The epochs by the headers; a batch's is taken when the next one's is not older.
+    """Build the leader epoch cache from the batch headers.
 
-    The log's last batch has no next one: it may be of the epoch before it, or of `latest`.
+    A batch's epoch is accepted only if the next batch's epoch is not lower. The epoch of the log's
+    last batch is accepted if it does not exceed `latest`, or if `latest` is unknown.
     """
     found = LeaderEpochs()
     previous: BatchHeader | None = None
@@ -90,13 +95,13 @@ def _take(epochs: LeaderEpochs, header: BatchHeader, log_end_offset: int) -> Non
 def _contradiction(
     epochs: LeaderEpochs, segments: Sequence[Segment], log_start_offset: int, log_end_offset: int
 ) -> str | None:
-    """Why the entries cannot be right, if they cannot."""
+    """Describe how the leader epochs contradict the batches, or return None if they agree."""
     first_offset = max(log_start_offset, segments[0].base_offset)
     entries = [entry for entry in epochs.entries() if entry[1] < log_end_offset]
     inside = [entry for entry in entries if entry[1] >= first_offset]
     oldest = _batch_reaching(segments, first_offset)
     if oldest is not None:
-        # An empty file says "no entries", and is what a loss of power may leave.
+        # A power failure can leave an empty checkpoint file, which parses as having no entries.
         offset, epoch = max(oldest.base_offset, first_offset), oldest.partition_leader_epoch
         if epochs.at(offset) != epoch:
             return f"offset {offset} is of epoch {epoch}, not {epochs.at(offset)}"
@@ -104,7 +109,7 @@ def _contradiction(
         first = _batch_reaching(segments, start_offset)
         if first is None or first.partition_leader_epoch < epoch:
             return f"epoch {epoch} does not begin at {start_offset}"
-        # A batch may be missing where compaction has been; one that is there must fit.
+        # Compaction may have removed the epoch's first batch. If the batch exists, it must match.
         begins_inside = first.base_offset < start_offset and start_offset != first_offset
         if begins_inside or (
             first.base_offset <= start_offset and first.partition_leader_epoch != epoch
@@ -121,7 +126,7 @@ def _contradiction(
 
 
 def _batch_reaching(segments: Sequence[Segment], offset: int) -> BatchHeader | None:
-    """The header of the first batch that ends at `offset` or beyond."""
+    """Return the header of the first batch whose last offset is at least `offset`, if any."""
     for segment in segments[max(0, index_of_segment(segments, offset)) :]:
         try:
             position, size, _, _ = segment.find(offset) if segment.size else (0, 0, 0, 0)

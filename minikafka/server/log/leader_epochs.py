@@ -1,8 +1,8 @@
-"""Which leader epoch began at which offset (KIP-101, KIP-279).
+"""The leader epoch cache, which stores the start offset of each leader epoch (KIP-101, KIP-279).
 
-A follower that returns asks where its last epoch ended at the leader, and cuts its log there. The
-cache holds (epoch, start offset), ascending in both; an epoch that wrote nothing has no place in it
-once the next one begins.
+A follower that reconnects asks the leader where the follower's last epoch ended, and truncates its
+log to that offset. The cache holds (epoch, start offset) pairs, both ascending. An epoch without
+records is dropped when the next epoch starts.
 """
 
 from bisect import bisect_right
@@ -13,7 +13,7 @@ NO_OFFSET = -1
 
 
 class LeaderEpochs:
-    """The entries of one partition; `dirty` is set by every change until the owner writes them."""
+    """The leader epoch cache of one partition. `dirty` is true while it has unwritten changes."""
 
     __slots__ = ("_epochs", "_starts", "dirty")
 
@@ -25,21 +25,21 @@ class LeaderEpochs:
         self.dirty = False
 
     def entries(self) -> list[tuple[int, int]]:
-        """(epoch, start offset), ascending."""
+        """Return the (epoch, start offset) pairs in ascending order."""
         return list(zip(self._epochs, self._starts, strict=True))
 
     @property
     def latest(self) -> int:
-        """The newest epoch, -1 without any."""
+        """The newest leader epoch, or -1 if the cache is empty."""
         return self._epochs[-1] if self._epochs else NO_EPOCH
 
     @property
     def latest_start(self) -> int:
-        """Where the newest epoch began, -1 without any."""
+        """The start offset of the newest leader epoch, or -1 if the cache is empty."""
         return self._starts[-1] if self._starts else NO_OFFSET
 
     def assign(self, epoch: int, start_offset: int) -> None:
-        """`epoch` writes from `start_offset` on; what contradicts that is forgotten."""
+        """Record that `epoch` starts at `start_offset`, and remove any conflicting entries."""
         assert epoch >= 0, "a leader epoch is not negative"
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
             return
@@ -51,10 +51,10 @@ class LeaderEpochs:
         self.dirty = True
 
     def end_offset(self, epoch: int, log_end_offset: int) -> tuple[int, int]:
-        """(largest known epoch ≤ `epoch`, where it ended), as OffsetForLeaderEpoch answers.
+        """Return the largest known epoch ≤ `epoch` and its end offset, for OffsetForLeaderEpoch.
 
-        (-1, -1) for an epoch beyond the newest; for one below the first known epoch the offset
-        where that one begins, under the epoch asked for.
+        Return (-1, -1) if `epoch` is newer than all known epochs. If it is older than all of them,
+        return `epoch` itself with the start offset of the oldest known epoch.
         """
         if epoch < 0 or epoch > self.latest:
             return NO_EPOCH, NO_OFFSET
@@ -65,19 +65,21 @@ class LeaderEpochs:
         return known, self._starts[above]
 
     def at(self, offset: int) -> int:
-        """The epoch that wrote `offset`, -1 if unknown."""
+        """Return the leader epoch in which `offset` was written, or -1 if it is unknown."""
         above = bisect_right(self._starts, offset)
         return self._epochs[above - 1] if above else NO_EPOCH
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """The log now ends at `end_offset`: epochs that began there or later are gone."""
+        """Remove the epochs that start at or after `end_offset`."""
         while self._starts and self._starts[-1] >= end_offset:
             self._epochs.pop()
             self._starts.pop()
             self.dirty = True
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """The log now begins at `start_offset`, within the epoch that holds it."""
+        """Remove the epochs before `start_offset`, and move the oldest remaining epoch's start
+        there.
+        """
         below = bisect_right(self._starts, start_offset)
         if below and self._starts[below - 1] < start_offset:
             del self._epochs[: below - 1]
@@ -86,7 +88,6 @@ class LeaderEpochs:
             self.dirty = True
 
     def clear(self) -> None:
-        """Forget everything."""
         self.dirty = self.dirty or bool(self._epochs)
         self._epochs.clear()
         self._starts.clear()

@@ -1,12 +1,12 @@
-"""Opening the files of a log: what a clean stop left is believed, what a crash left is recovered.
+"""Opens the files of a log, and runs recovery if the broker did not shut down cleanly.
 
-After a clean stop only the producer snapshot, the last index entry and the batch headers behind it
-are read; after a crash see `recovery`. Before that, what an interrupted deletion or compaction left
-is removed, and an interrupted swap finished.
+The loader first removes the leftovers of an interrupted deletion or compaction, and completes an
+interrupted segment swap. After a clean shutdown, it then reads only the producer snapshot, the last
+index entry and the batch headers after that entry. After a crash, it calls `recovery`.
 
-Stricter than Kafka in two places where Kafka loses data without a word: a tail that a clean stop
-cannot have left is repaired like a crash's, and a missing producer snapshot means that the log is
-read from its start, not that there were no producers.
+minikafka is stricter than Kafka in two cases where Kafka silently loses data. An invalid log tail
+is recovered even after a clean shutdown. A missing producer snapshot causes the producer state to
+be rebuilt from the start of the log, instead of being treated as empty.
 """
 
 import logging
@@ -52,11 +52,11 @@ def load(
     may_have_gaps: bool,
     keep_below: int = 0,
 ) -> LoadedLog:
-    """Open the files of one log, repairing what needs it.
+    """Open the files of one log and repair them if necessary.
 
-    `may_have_gaps` is true of compacted logs: whole offsets may be missing there. Raises
-    CorruptLogError for what must not be cut away: an old message format, a sealed segment that
-    cannot be read, or damage before the offset `keep_below`.
+    `may_have_gaps` is true for compacted logs, in which offsets may be missing. Raises
+    `CorruptLogError` for problems that truncation must not fix: an old message format, an
+    unreadable sealed segment, or damage before the offset `keep_below`.
     """
     names = {status.name: status for status in disk.scan(directory)}
     _remove_leftovers(disk, directory, names)
@@ -111,14 +111,14 @@ def load(
     return loaded
 
 
-# -- which files are there ------------------------------------------------------------------------
+# -- finding the files ----------------------------------------------------------------------------
 
 
 def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) -> None:
-    """Delete what an interrupted deletion or compaction left; finish an interrupted swap.
+    """Delete the leftovers of an interrupted deletion or compaction, and complete any swap.
 
-    A `.swap` file is a compacted segment that was complete: it takes the place of the segments it
-    was made from. Its offset and time indexes are made anew.
+    A `.swap` file is a fully written compacted segment. It replaces the segments that it was built
+    from, and its offset and time indexes are rebuilt.
     """
     for name in [name for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX)]:
         _finish_swap(disk, directory, names, names[name])
@@ -160,7 +160,7 @@ def _finish_swap(
 
 
 def attach_segments(disk: Disk, directory: str, names: dict[str, FileStatus]) -> list[Segment]:
-    """The segments among these files of `directory`, in order; none is opened."""
+    """Create a `Segment` for each `.log` file in `names`, in order, without opening the files."""
     segments = []
     for base in sorted(_offsets_of(names, LOG_SUFFIX)):
         stem = f"{base:020d}"
@@ -187,12 +187,13 @@ def _offsets_of(names: dict[str, FileStatus], suffix: str) -> list[int]:
     ]
 
 
-# -- where the log ends, after a clean stop -------------------------------------------------------
+# -- finding the log end offset after a clean shutdown --------------------------------------------
 
 
 def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bool) -> bool:
-    """Whether the log does; sets the log end offset."""
-    active.is_corruption_logged = True  # what is found here, recovery deals with
+    """Return whether the log ends with a complete batch. If so, set the log end offset."""
+    # Suppress the repair hint, because recovery handles this damage.
+    active.is_corruption_logged = True
     try:
         loaded.log_end_offset = _end_offset(active, may_have_gaps)
     except CorruptLogError as fault:
@@ -204,10 +205,10 @@ def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bo
 
 
 def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
-    """The offset after the last batch, by the index and the headers behind its last entry.
+    """Return the segment's end offset, using the last index entry and the headers after it.
 
-    Raises CorruptLogError if the file does not end with a whole batch, or if offsets are missing on
-    the way that may not.
+    Raises `CorruptLogError` if the file does not end with a complete batch, or if it has offset
+    gaps that are not allowed.
     """
     relative, position = segment.index.lookup(MAX_RELATIVE_OFFSET)
     expected = segment.base_offset + relative if relative >= 0 else -1
@@ -227,7 +228,10 @@ def _end_offset(segment: Segment, may_have_gaps: bool) -> int:
 def _end_offset_from(
     segment: Segment, position: int, expected_last_offset: int, may_have_gaps: bool
 ) -> int:
-    """`_end_offset`, from the batch at `position` on: the index says where that one ends."""
+    """Return the segment's end offset by reading the headers from `position` on.
+
+    `expected_last_offset` is the last offset that the index records for the batch at `position`.
+    """
     end_offset = segment.base_offset
     if expected_last_offset >= 0 and position >= segment.size:
         raise NoBatchError(position, f"the file has {segment.size} bytes")

@@ -1,11 +1,11 @@
-"""What the parts of a log share: where it stands, and whom to tell that a flush is due."""
+"""The state of a log that `PartitionLog` shares with its appender, reader and flush tracker."""
 
 from collections.abc import Callable
 from typing import Any, Protocol
 
 
 class LogState(Protocol):
-    """The part of `PartitionLog` that its own parts know; the fields are described there."""
+    """The fields of `PartitionLog` that its components use. See that class for their meaning."""
 
     topic: str
     partition: int

@@ -1,7 +1,7 @@
-"""Finding by time: the first record that is not older, and the latest record of a log.
+"""Finds records by timestamp, for ListOffsets.
 
-The only place in this room that opens batches: a batch header knows the largest timestamp inside,
-ListOffsets wants the record.
+These lookups have to decode batches. A batch header only has the largest timestamp in the batch,
+but ListOffsets needs the offset of the exact record.
 """
 
 from collections.abc import Sequence
@@ -17,7 +17,7 @@ from minikafka.server.log.segment_files import LOG_SUFFIX
 
 
 class RecordPosition(NamedTuple):
-    """A record found by time; `leader_epoch` is that of its batch, -1 if unknown."""
+    """A record found by timestamp. `leader_epoch` is the epoch of its batch, or -1 if unknown."""
 
     offset: int
     timestamp: int
@@ -27,7 +27,7 @@ class RecordPosition(NamedTuple):
 def first_at_or_after(
     segments: Sequence[Segment], timestamp: int, start_offset: int
 ) -> RecordPosition | None:
-    """The first record from `start_offset` on whose timestamp is at least `timestamp` (ms)."""
+    """Return the first record from `start_offset` on with a timestamp ≥ `timestamp` (ms)."""
     for segment in segments:
         segment.load_timestamps()
         if segment.largest.timestamp >= timestamp:
@@ -38,7 +38,7 @@ def first_at_or_after(
 
 
 def latest(segments: Sequence[Segment]) -> RecordPosition | None:
-    """The first record that has the largest timestamp of the whole log."""
+    """Return the first record that has the largest timestamp in the log."""
     newest: Segment | None = None
     for segment in segments:
         segment.load_timestamps()
@@ -82,8 +82,8 @@ def _search_batch(
     except CorruptRecordError:
         if not header.codec:
             raise
-        # Its producer has compressed garbage, which nobody looked at (ADR 4): the batch stands for
-        # its records, or no time of this log could be found any more.
+        # The producer sent invalid compressed data, which the leader did not check (ADR 4). Use the
+        # batch header instead, so that timestamp lookups in this log keep working.
         offset = max(header.base_offset, start_offset)
         return RecordPosition(offset, header.max_timestamp, header.partition_leader_epoch)
     for record in records:

@@ -1,4 +1,4 @@
-"""End markers of transactions, as they lie in control batches."""
+"""Reads transaction markers from control batches."""
 
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader
@@ -8,9 +8,9 @@ from minikafka.records.record import decode_records
 
 
 def read_marker(header: BatchHeader, batch: Buffer) -> EndTransactionMarker | None:
-    """The end marker in a control batch of a producer; None for any other batch.
+    """Return the transaction marker in a control batch, or None for any other batch.
 
-    A marker that compaction has emptied says nothing.
+    Also return None if compaction has removed the marker record.
     """
     if not header.attributes & CONTROL_BIT or header.producer_id < 0 or not header.record_count:
         return None
@@ -18,4 +18,5 @@ def read_marker(header: BatchHeader, batch: Buffer) -> EndTransactionMarker | No
         record = decode_records(batch)[0]
         return decode_end_transaction(record.key, record.value)
     except CorruptRecordError:
-        return None  # its CRC fits, so somebody wrote it like that: it ends no transaction
+        # The CRC is valid, so the batch was written this way. It does not end a transaction.
+        return None

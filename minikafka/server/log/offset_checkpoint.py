@@ -1,4 +1,4 @@
-"""One of the `*-offset-checkpoint` files of a log directory: an offset for each partition."""
+"""Reads and writes an `*-offset-checkpoint` file, which stores one offset per partition."""
 
 import logging
 from collections.abc import Mapping
@@ -11,11 +11,11 @@ _LOG = logging.getLogger("minikafka.log")
 
 
 class OffsetCheckpoint:
-    """`offsets` are those in the file, as it was read or as it was written last; `durable` those
-    that a crash leaves.
+    """An offset checkpoint file in a log directory.
 
-    Each of these files can be done without: without a damaged one more is recovered or compacted,
-    and less is known to be committed or deleted.
+    `offsets` holds the values that were last read or written, and `durable` holds the values that
+    would survive a crash. A corrupt file is ignored. The broker then recovers or compacts more data
+    than necessary, or starts with a lower high watermark or log start offset.
     """
 
     def __init__(self, disk: Disk, directory: str, name: str) -> None:
@@ -33,35 +33,35 @@ class OffsetCheckpoint:
         self._template = offsets_template(self._partitions)
 
     async def write(self, offsets: Mapping[TopicPartition, int]) -> None:
-        """Put these into the file, durably."""
+        """Replace the contents of the file with `offsets` and flush it."""
         written = dict(offsets)
         self.offsets = dict(written)
         await self._disk.replace_atomically(self._path, self._encode(written))
         self.durable = written
         if written != self.offsets and written.keys() - self.offsets.keys():
-            await self.write(self.offsets)  # `forget` came meanwhile
+            await self.write(self.offsets)  # `forget` was called during the write.
 
     def _encode(self, offsets: Mapping[TopicPartition, int]) -> bytes:
-        """The names are most of the work, and mostly those of the last time."""
+        """Encode the file. Reuse the formatted partition names if they have not changed."""
         if (partitions := list(offsets)) != self._partitions:
             self._partitions, self._template = partitions, offsets_template(partitions)
         return self._template % tuple(offsets.values())
 
     def exceeds(self, partition: TopicPartition, offset: int) -> bool:
-        """Whether the file names a higher offset for a partition."""
+        """Return whether the checkpointed offset of `partition` is greater than `offset`."""
         return self.offsets.get(partition, 0) > offset
 
     async def lower(self, partition: TopicPartition, offset: int) -> None:
-        """Write the file with this offset for a partition if it has a higher one."""
+        """Lower the checkpointed offset of `partition` to `offset` if it is currently higher."""
         if self.exceeds(partition, offset):
             await self.write(self.offsets | {partition: offset})
 
     def forget(self, partition: TopicPartition) -> None:
-        """The log of this partition is gone: what was said of it is void."""
+        """Drop the entry of a deleted partition. The file is updated by the next write."""
         self.offsets.pop(partition, None)
 
     def forget_now(self, partition: TopicPartition) -> None:
-        """The same, also after a crash: a new log of that name is to be made."""
+        """Drop a partition's entry and update the file now, before the partition is recreated."""
         self.forget(partition)
         if self.durable.get(partition, 0):
             self._disk.replace_atomically_now(self._path, self._encode(self.offsets))

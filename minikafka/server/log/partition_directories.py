@@ -1,9 +1,9 @@
-"""The folders in a log directory: one for each partition, and those that are out of use.
+"""Names and scans the partition subdirectories of a log directory.
 
-<topic>-<partition>                     the log of a partition
-<topic>-<partition>.<32 hex>-delete     deleted, removed after file.delete.delay.ms
-<topic>-<partition>.<32 hex>-stray      not in the metadata; kept for a human to look at
-<topic>-<partition>.<32 hex>-future     being moved here from another log directory
+<topic>-<partition>                   the log of a partition
+<topic>-<partition>.<32 hex>-delete   deleted, and removed after file.delete.delay.ms
+<topic>-<partition>.<32 hex>-stray    not in the metadata, and kept for the operator
+<topic>-<partition>.<32 hex>-future   being moved here from another log directory
 """
 
 import logging
@@ -25,7 +25,7 @@ _NAME_LENGTH_MAX = 255
 
 
 class FoundPartition(NamedTuple):
-    """A partition directory as it was found; `topic_id` is None without partition.metadata."""
+    """A partition directory found on disk. `topic_id` is None without `partition.metadata`."""
 
     topic: str
     partition: int
@@ -34,13 +34,13 @@ class FoundPartition(NamedTuple):
 
 
 def name_out_of_use(topic: str, partition: int, unique: UUID, suffix: str) -> str:
-    """What the folder of a partition is renamed to; a long topic name is cut to fit."""
+    """Return the name for a deleted, stray or future directory, shortening long topic names."""
     tail = f"-{partition}.{unique.hex}{suffix}"
     return f"{topic[: _NAME_LENGTH_MAX - len(tail)]}{tail}"
 
 
 def renamed_partition(path: str) -> tuple[str, int]:
-    """Whose log a folder was before it was renamed; of a long topic name what is left."""
+    """Return the (topic, partition) of a renamed directory. The topic name may be shortened."""
     topic, _, partition = path.rpartition("/")[2].rpartition(".")[0].rpartition("-")
     return topic, int(partition) if partition.isdigit() else -1
 
@@ -48,8 +48,10 @@ def renamed_partition(path: str) -> tuple[str, int]:
 def scan_partitions(
     disk: Disk, log_directory: str, *, was_clean: bool
 ) -> tuple[list[FoundPartition], list[str], list[str]]:
-    """(partitions by name, paths of those that are to be deleted, and of those that were being
-    moved here); see `LogDirectory.scan`.
+    """Scan a log directory, as described in `LogDirectory.scan`.
+
+    Return the partitions sorted by name, the paths of the `-delete` directories, and the paths of
+    the `-future` directories.
     """
     found, deleted, future = [], [], []
     for status in disk.scan(log_directory):
@@ -83,6 +85,6 @@ def _topic_id(disk: Disk, path: str, *, was_clean: bool) -> UUID | None:
     except ValueError as fault:
         if was_clean:
             raise LogDirectoryError(file, str(fault)) from fault
-        # The first flush of a log makes this file durable, too: nothing here was ever flushed.
+        # A log's first flush also makes this file durable, so this log was never flushed.
         _LOG.warning("%s: %s, as a loss of power leaves it", file, fault)
         return None

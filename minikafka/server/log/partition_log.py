@@ -1,11 +1,10 @@
-"""One partition's log: append at the end, read from anywhere, truncate, delete what is old, flush.
+"""The log of one partition, with operations to append, read, truncate, delete and flush.
 
-`PartitionLog` has the parts that Kafka's UnifiedLog has: the segments, the leader epoch cache, the
-producer state with its snapshots; and a reader, and what is not flushed yet. It keeps them in step.
-How far records are replicated and who may read them is the partition's matter
-(`minikafka.replication`): the log knows no high watermark but the one it is told.
+`PartitionLog` corresponds to Kafka's UnifiedLog. It keeps the segments, the leader epoch cache, and
+the producer state and its snapshots consistent with each other. It knows nothing about replication.
+The high watermark is managed in `minikafka.server.replication` and passed in where needed.
 
-The same class holds data, the coordinators' topics and the cluster metadata.
+The same class stores user topics, the coordinators' internal topics and the cluster metadata.
 """
 
 import weakref
@@ -29,18 +28,17 @@ from minikafka.server.settings.topic import TopicSettings
 
 
 class PartitionLog:
-    """The log of one partition; see the module. Not to be used after `close`.
+    """The log of one partition. It must not be used after `close`.
 
-    `log_start_offset` is the first offset that a reader may ask for, `log_end_offset` the next to
-    be given out; below `recovery_point` all is known to be durable.
+    `log_start_offset` is the first readable offset, and `log_end_offset` is the offset of the next
+    record. Everything below `recovery_point` is known to be durable.
 
-    `append` and `read` are those of its appender and its reader:
-    attributes, not methods, for a second call would be felt in every produce and fetch. `reader`
-    answers more that changes nothing.
+    `append` and `read` are the bound methods of the log's appender and reader. They are stored as
+    attributes to save a call in every produce and fetch. `reader` offers further read-only queries.
 
-    `on_flush_due`, if set, is called when somebody should `flush` soon: a segment was sealed, or a
-    new log gets its first batch. `may_have_gaps`: recovery knows that offsets may be missing,
-    whatever the cleanup policy is by then.
+    `on_flush_due`, if set, is called when the log should be flushed soon, because a segment was
+    sealed or a new log is getting its first batch. `may_have_gaps` is true if recovery will accept
+    missing offsets, regardless of the cleanup policy at that time.
     """
 
     __slots__ = (
@@ -113,13 +111,15 @@ class PartitionLog:
         keep_below: int = 0,
         random: Random | None = None,
     ) -> "PartitionLog":
-        """Open the log in `directory_path`, or begin one there.
+        """Open the log in `directory_path`, or create an empty log there.
 
-        `clean`, `recovery_point` and `log_start_offset` come from the log directory's marker and
-        checkpoints; the metadata log is always opened as not clean, from 0. Offsets may be missing
-        from a log that `was_compacted`, whatever its policy is now. Recovery cuts no
-        damage before the offset `keep_below`. `random` spreads `segment.jitter.ms`.
-        Raises CorruptLogError and OSError.
+        `clean`, `recovery_point` and `log_start_offset` come from the log directory's clean
+        shutdown marker and checkpoints. The metadata log is always recovered from offset 0. If
+        `was_compacted` is true, offsets may be missing regardless of the current cleanup policy.
+        Recovery refuses to truncate below the offset `keep_below`. `random` is used for
+        `segment.jitter.ms`.
+
+        Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
         if not disk.exists(directory_path):
             disk.mkdir(directory_path)
@@ -140,7 +140,7 @@ class PartitionLog:
         log.may_have_gaps = was_compacted
         if not clean:
             log.recovery_point = min(recovery_point, log.log_end_offset)
-        # After a crash it is not known whether the process before came to flush these names.
+        # After a crash, it is unknown whether the previous process flushed the directory entries.
         log._unflushed.is_directory_new = not clean or not log.log_end_offset
         if log_start_offset > log.log_end_offset:
             log.truncate_fully_and_start_at(log_start_offset)
@@ -150,7 +150,7 @@ class PartitionLog:
 
     @property
     def settings(self) -> TopicSettings:
-        """The topic's settings; assign to change them while running."""
+        """The topic's settings. Assign to this property to reconfigure the open log."""
         return self.segments.settings
 
     @settings.setter
@@ -158,11 +158,11 @@ class PartitionLog:
         self.segments.configure(settings)
 
     def assign_leader_epoch(self, epoch: int) -> None:
-        """This replica leads from the log end on, in `epoch`.
+        """Record that this replica is the leader in `epoch`, starting at the log end offset.
 
-        OffsetForLeaderEpoch knows it at once; the checkpoint learns it with the epoch's first
-        batch, for an epoch that has written nothing is missed by nobody: ten thousand idle
-        partitions would rewrite theirs at every stop.
+        The epoch is visible to OffsetForLeaderEpoch immediately, but is checkpointed only with its
+        first batch. Losing an epoch without records is harmless, and this saves thousands of idle
+        partitions from rewriting their checkpoints at every shutdown.
         """
         epochs = self.leader_epochs
         was_dirty = epochs.dirty
@@ -172,19 +172,19 @@ class PartitionLog:
     def append_replicated(
         self, batches: Buffer, wall_ms: int, *, may_have_gaps: bool = True
     ) -> int:
-        """Append batches that have their offsets already: `LogAppender.append_replicated`."""
+        """Append batches that already have offsets. See `LogAppender.append_replicated`."""
         return self._appender.append_replicated(batches, wall_ms, may_have_gaps=may_have_gaps)
 
     # -- segments ---------------------------------------------------------------------------------
 
     def roll(self, wall_ms: int) -> None:
-        """Seal the active segment and begin a new one at the log end, unless it is empty."""
+        """Seal the active segment and start a new one, unless the active segment is empty."""
         self._appender.roll(wall_ms)
 
     def replace_segments(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
-        """Let a durable segment that compaction has written take the place of sealed ones.
+        """Replace sealed segments with a flushed, compacted segment, and return the new segment.
 
-        Returns the new segment. The names are durable after `fsync_dir` of the directory.
+        The renames are durable only after `fsync_dir` of the log's directory.
         """
         segment = self.segments.replace(old, cleaned)
         self._snapshots.keep_only(self.segments.base_offsets)
@@ -193,9 +193,10 @@ class PartitionLog:
     # -- truncating and deleting ----------------------------------------------------------------
 
     def advance_log_start(self, offset: int) -> None:
-        """Records below `offset` are gone for readers; their segments go at the next clean-up.
+        """Raise the log start offset. The segments below it are deleted by the next retention
+        check.
 
-        Never moves back. Raises KafkaError 1 beyond the log end.
+        The offset never moves back. Raises `OFFSET_OUT_OF_RANGE` if `offset` is beyond the log end.
         """
         if offset > self.log_end_offset:
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -206,10 +207,10 @@ class PartitionLog:
             self.producers.transactions.forget_ended_below(offset)
 
     def truncate_to(self, offset: int) -> None:
-        """Truncate the log to end at `offset`; no-op at or beyond the end.
+        """Truncate the log so that it ends at `offset`. Do nothing if it is not longer than that.
 
-        An offset inside a batch takes the whole batch with it. Regions being sent of what is
-        truncated lose their `intact`.
+        If `offset` is inside a batch, the whole batch is removed. File regions that cover removed
+        data are no longer `intact`.
         """
         segments = self.segments
         if offset >= self.log_end_offset:
@@ -219,10 +220,10 @@ class PartitionLog:
             return
         self._require_descriptor()
         self.log_end_offset = segments.truncate(offset)
-        # Until these are durable, a loss of power may bring back what was truncated.
+        # Until these paths are flushed, a power failure may restore the truncated data.
         self._unflushed.add(self.directory, segments.active.files.path(LOG_SUFFIX))
         self.log_start_offset = min(self.log_start_offset, self.log_end_offset)
-        # And recovery must read the segment that it may come back to.
+        # Recovery must then read the segment in which that data may reappear.
         self.recovery_point = min(self.recovery_point, segments.active.base_offset)
         self.leader_epochs.truncate_from_end(self.log_end_offset)
         self._unflushed.write_leader_epochs(self.leader_epochs)
@@ -237,7 +238,7 @@ class PartitionLog:
         )
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
-        """Delete everything and begin anew at `offset`, as after a snapshot of the leader's."""
+        """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
         self._require_descriptor()
         self.segments.start_anew(offset)
         self.log_start_offset = self.log_end_offset = self.recovery_point = offset
@@ -248,15 +249,21 @@ class PartitionLog:
         self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
 
     def _require_descriptor(self) -> None:
-        """Fail for want of one before a truncation, not in its middle: one is all that it needs."""
+        """Raise `OSError` if no file descriptor is available, so a truncation cannot fail halfway.
+
+        A truncation needs only one descriptor at a time.
+        """
         self._disk.listdir(self.directory)
 
     def delete_old_segments(self, wall_ms: int, high_watermark: int) -> int:
-        """Apply retention; returns how many segments went. Their files go with `segments.purge`."""
+        """Apply retention and return the number of deleted segments.
+
+        The files are removed later by `segments.purge`.
+        """
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 
     def apply_retention(self, wall_ms: int, high_watermark: int, max_count: int) -> dict[str, int]:
-        """The same for at most `max_count` segments; how many went for which reason."""
+        """Apply retention to at most `max_count` segments. Return the deleted count per reason."""
         segments = self.segments
         counts = deletable_counts(
             segments.all,
@@ -280,18 +287,18 @@ class PartitionLog:
     # -- durability -------------------------------------------------------------------------------
 
     async def flush(self) -> int:
-        """Make all appended so far durable; returns the recovery point.
+        """Flush everything that has been appended so far, and return the new recovery point.
 
-        The fsync starts after the call; callers that wait together share one. OSError means that
-        nothing may be said about durability any more: the directory must go offline.
+        Concurrent callers share an fsync. After an `OSError`, none of the log's data can be assumed
+        to be durable, and the caller must take the directory offline.
         """
         return await self._unflushed.flush()
 
     def close(self, clean: bool = True) -> list[str]:
-        """Leave the files as a clean stop must, or just let go of them.
+        """Close the log. If `clean` is true, first write the indexes, snapshot and checkpoint.
 
-        Returns the paths that must be made durable before the directory may be called clean. A log
-        whose flush has failed cannot be closed clean: OSError.
+        Return the paths that must be flushed before the directory is marked as cleanly shut down. A
+        clean close raises `OSError` if an earlier flush has failed.
         """
         segments, unflushed = self.segments.all, self._unflushed
         paths: list[str] = []
@@ -308,17 +315,19 @@ class PartitionLog:
             self.recovery_point = end_offset
         for segment in segments:
             segment.close()
-        # Without these cycles the log is freed with its last user. The collector would come late,
-        # and never for a log that the broker has started with.
+        # Break the reference cycles, so that the log is freed with its last user. The garbage
+        # collector would free it late, or never if it was opened at startup.
         self.reader._log = self._appender._log = unflushed._log = weakref.proxy(self)
         return paths
 
-    # -- what replication asks --------------------------------------------------------------------
+    # -- queries for replication ------------------------------------------------------------------
 
     def last_stable_offset(self, high_watermark: int) -> int:
-        """Where read-committed readers stop: below every transaction that is open or undecided.
+        """Return the last stable offset, the limit for consumers with `read_committed` isolation.
 
-        That may be below the log start, for it is always where a batch begins.
+        It is the start of the oldest transaction that is open or whose marker is not yet committed,
+        and at most the high watermark. It is always a batch boundary, so it may be below the log
+        start offset.
         """
         transactions = self.producers.transactions
         if not (transactions.open or transactions.ended):
@@ -331,5 +340,5 @@ class PartitionLog:
         return min(first, high_watermark)
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """(largest known epoch ≤ `epoch`, its end offset), (-1, -1) beyond the newest."""
+        """Return the largest known epoch ≤ `epoch` and its end offset, or (-1, -1) if too new."""
         return self.leader_epochs.end_offset(epoch, self.log_end_offset)

@@ -1,4 +1,4 @@
-"""Reading a log: regions of batches by offset, records by time, aborted transactions."""
+"""Reads from a log: batches by offset, records by timestamp, and aborted transactions."""
 
 from bisect import bisect_left
 from operator import attrgetter
@@ -25,9 +25,9 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 
 
 class LogRead:
-    """What a read found: `region` is None and `size` 0 when there is nothing (yet).
+    """The result of a log read. If there is no data, `region` is None and `size` is 0.
 
-    Whoever receives the read releases the region.
+    The caller must release the region.
     """
 
     __slots__ = ("region", "size")
@@ -41,7 +41,7 @@ NOTHING = LogRead(None, 0)
 
 
 class LogReader:
-    """What a log answers without changing."""
+    """The read-only operations of a log."""
 
     __slots__ = ("_leader_epochs", "_log", "_segments", "_snapshots")
 
@@ -66,12 +66,13 @@ class LogReader:
         min_one_batch: bool,
         min_bytes: int = 0,
     ) -> LogRead:
-        """Batches from the one that holds `offset` on, below `max_offset` (exclusive).
+        """Read batches, starting with the batch that contains `offset` and ending below
+        `max_offset`.
 
-        What is beyond `max_bytes` is left out, and the batch that this cuts in two as well, where
-        the index tells its start and `min_bytes` remain. A first batch larger than `max_bytes`
-        comes whole with `min_one_batch`, and not at all without. Raises KafkaError 1 outside of
-        [log start, log end].
+        The result is limited to `max_bytes`. A partial batch at the end is omitted if the index
+        shows where it starts and at least `min_bytes` remain. If the first batch is larger than
+        `max_bytes`, it is returned whole with `min_one_batch`, and otherwise nothing is returned.
+        Raises `OFFSET_OUT_OF_RANGE` if `offset` is before the log start or after the log end.
         """
         log, segments = self._log, self._segments
         end_offset = log.log_end_offset
@@ -88,7 +89,7 @@ class LogReader:
             segment = following
             position, first_size, first_offset, _ = segment.find(offset)
         if position < segment.preexisting_bytes:
-            # Where no batch holds the offset, one before may be it, its base offset damaged.
+            # If no batch contains the offset, an earlier batch may have a corrupt base offset.
             start = position if first_offset <= offset else 0
             self._verify(segment, start, position + first_size)
         if position < segment.preexisting_bytes or segment is not segments.active:
@@ -108,9 +109,10 @@ class LogReader:
         return LogRead(segment.file.region(position, size), size)
 
     def read_recent(self, offset: int, max_offset: int, max_bytes: int) -> bytes | None:
-        """All that `read` would find, without a search, for who follows the end of the log.
+        """Read the newest batches without an index lookup, for clients at the log end (ADR 26).
 
-        None unless `offset` is that of one of the last batches and all fits `max_bytes` (ADR 26).
+        Return None unless `offset` is the base offset of a recent batch and all data up to
+        `max_offset` fits into `max_bytes`.
         """
         log, segments = self._log, self._segments
         positions, active = segments.recent_positions, segments.active
@@ -122,16 +124,16 @@ class LogReader:
         return data if len(data) == end - start and begins_with_batch(data, offset) else None
 
     def _bytes_below(self, segment: Segment, max_offset: int) -> int:
-        """How far into the segment batches lie wholly below `max_offset`."""
+        """Return the size of the segment's batches that lie entirely below `max_offset`."""
         if max_offset >= self._log.log_end_offset:
             return segment.size
         return self._segments.bytes_below(segment, max_offset)
 
     def _next_with_batch(self, segment: Segment, offset: int) -> Segment | None:
-        """The next segment with a batch that reaches `offset`.
+        """Return the next segment that has a batch at or after `offset`, or None.
 
-        Compaction may have taken the last batches of `segment`; if they are there, under damaged
-        offsets, CorruptLogError says so.
+        Compaction may have removed the last batches of `segment`. Raises `CorruptLogError` if they
+        exist but have corrupt offsets.
         """
         following: Segment | None = segment
         while following is not None:
@@ -148,12 +150,13 @@ class LogReader:
         verify_preexisting(segment, position, end, end_offset, self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
-        """What a producer sent in its epoch before the first batch that its state has."""
+        """Return the producer's batches in this epoch that precede its oldest cached batch."""
         return earlier_batches(self._segments.all, producer)
 
     def end_of_read(self, offset: int, size: int) -> int:
-        """An offset behind the batches that a read of `size` bytes from `offset` has found: where
-        the next entry of the index leads, or the segment's end.
+        """Return an upper bound for the offsets in a read of `size` bytes from `offset`.
+
+        The bound is the offset of the next index entry, or the end offset of the segment.
         """
         segment = self._segments.at(offset)
         end = segment.find(offset)[0] + size
@@ -165,7 +168,7 @@ class LogReader:
         return self._log.log_end_offset if following is None else following.base_offset
 
     def aborted_transactions(self, from_offset: int, to_offset: int) -> list[AbortedTransaction]:
-        """Aborted transactions that overlap [from, to), in no order that readers may rely on."""
+        """Return the aborted transactions that overlap [from_offset, to_offset), in any order."""
         found: list[AbortedTransaction] = []
         for segment in self._segments.with_aborted_transactions(from_offset):
             entries = verified_aborted_transactions(self._segments.all, segment, self._snapshots)
@@ -175,14 +178,16 @@ class LogReader:
                 if entry.first_offset < to_offset:
                     found.append(entry)
                 if entry.last_stable_offset >= to_offset:
-                    # What was aborted later began at or after this.
+                    # All transactions that were aborted later started at or after this offset.
                     return found
         return found
 
     def load_timestamps(self, until: int | None) -> Steps[None]:
-        """Read the times of the segments that a search for `until` (ms) passes, or of all.
+        """Load the segment timestamps that a search for `until` (ms) needs, or all of them for
+        None.
 
-        After a start none is known, and each takes a few reads: a search does them here, in steps.
+        After startup, no timestamps are loaded, and each segment takes a few reads. This generator
+        does that work in steps, so that it does not block the event loop.
         """
         segments, at = self._segments.all, 0
         while at < len(segments):
@@ -200,17 +205,20 @@ class LogReader:
             at += 1
 
     def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
-        """The first record at or after `timestamp` (ms), below `max_offset`."""
+        """Return the first record below `max_offset` with a timestamp ≥ `timestamp` (ms)."""
         found = first_at_or_after(self._segments.all, timestamp, self._log.log_start_offset)
         return found if found is not None and found.offset < max_offset else None
 
     def max_timestamp_entry(self) -> RecordPosition | None:
-        """The first record with the largest timestamp of the log; None without timestamps."""
+        """Return the first record with the log's largest timestamp, or None without timestamps."""
         return latest(self._segments.all)
 
 
 def _without_cut_batch(segment: Segment, position: int, size: int, min_bytes: int) -> int:
-    """How many of the `size` bytes from `position` are worth sending: not the batch that ends
-    beyond them, if the index tells its start and `min_bytes` remain."""
+    """Shorten a read of `size` bytes at `position` so that it does not end in a partial batch.
+
+    Return `size` unchanged if the index does not show where that batch starts, or if fewer than
+    `min_bytes` would remain.
+    """
     whole = segment.index.start_of_cut_batch(position + size) - position
     return whole if whole >= min_bytes else size

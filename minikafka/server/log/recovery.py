@@ -1,9 +1,9 @@
-"""Recovery of a log after a crash: its end is cut where it is torn, and what is derived made anew.
+"""Recovers a log after a crash by truncating its damaged tail and rebuilding derived state.
 
-Every batch from the segment of the recovery point on is read and its CRC checked. The log is cut at
-the first that is torn or damaged, later segments go, and indexes, producer state and leader epochs
-are made anew from what remains. What lies below the recovery point was flushed and is believed.
-What is cut stays beside the log (`damage.cut_files`).
+Recovery reads every batch from the segment that contains the recovery point onwards, and checks
+each CRC. It truncates the log at the first torn or corrupt batch and deletes all later segments. It
+then rebuilds the indexes, the producer state and the leader epochs. Earlier segments were flushed
+and are trusted. The removed data is saved next to the log (see `damage.cut_files`).
 """
 
 import logging
@@ -27,7 +27,7 @@ _LAST_OFFSET_LIMIT = 2**63
 
 
 class LoadedLog:
-    """What was found in the files of a log, and made anew where need be: see `log_loader.load`."""
+    """The segments and derived state that `log_loader.load` has read or rebuilt for a log."""
 
     def __init__(
         self,
@@ -56,14 +56,14 @@ def recover(
     keep_below: int,
     wall_ms: int,
 ) -> None:
-    """Read the segments from the one of index `first` on; cut the log at the first fault.
+    """Verify the segments from index `first` on, and truncate the log at the first damage.
 
-    CorruptLogError instead of a cut before the offset `keep_below`.
+    Raises `CorruptLogError` instead of truncating below the offset `keep_below`.
     """
     cut_files = CutFiles(disk, directory, wall_ms)
     segments, snapshots = loaded.segments, loaded.snapshots
     base = segments[first].base_offset
-    # Snapshots beyond the first segment to be read may know producers of what is about to be cut.
+    # Later snapshots may describe batches that are about to be truncated.
     snapshots.delete_above(base)
     end = base
     known_epoch = loaded.leader_epochs.latest
@@ -93,7 +93,7 @@ def recover(
         end, fault = recovery.run(segment, max(end, segment.base_offset), next_base, following)
         if fault is not None:
             cut = examine_cut(segment.file, segment.size, segment.base_offset)
-            # A file that merely ends early may be a copy, taken while it was written.
+            # A file that only ends early may have been copied while it was being written.
             if end < keep_below and not (cut.is_torn and segment is segments[-1]):
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
             _drop_from(cut_files, segments, at + 1, "the log was cut before it")
@@ -103,20 +103,23 @@ def recover(
 
 
 def _first_batch(segment: Segment) -> BatchHeader | None:
-    """The header that the segment begins with, if it is one of its own and its CRC fits."""
+    """Return the header of the segment's first batch, or None if that batch is invalid."""
     try:
         path = segment.files.path(LOG_SUFFIX)
         for _, header, _ in scan_batches(segment.file, path, segment.size):
             return header if header.base_offset >= segment.base_offset else None
     except NoBatchError:
-        return None  # it is cut when its turn comes
+        return None  # The segment is truncated when recovery reaches it.
     return None
 
 
 def _cut_segment(
     cut_files: CutFiles, segment: Segment, end_offset: int, fault: str, cut: CutBytes
 ) -> None:
-    """Cut the `.log` behind its good batches. A full disk does not keep a log from opening."""
+    """Truncate the `.log` file after its last valid batch, and save the removed bytes.
+
+    If the disk is full, the bytes are not saved, so that the log can still be opened.
+    """
     file, kept = segment.file, "only zeros"
     if cut.end > segment.size:
         try:
@@ -138,9 +141,9 @@ def _cut_segment(
 
 
 def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
-    """Take out the segments from index `at` on, the last one first: a crash must not leave a hole.
+    """Remove the segments from index `at` on, last first, so that a crash cannot leave a gap.
 
-    They are gone for good before the segment in front of them is cut or written on.
+    The removal is flushed before the preceding segment is truncated or appended to.
     """
     dropped = segments[at:]
     for segment in reversed(dropped):
@@ -157,19 +160,20 @@ def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: st
 
 
 class SegmentRecovery:
-    """Reads segments batch by batch and makes anew what is derived from them.
+    """Verifies segments batch by batch, and rebuilds their indexes, epochs and producer state.
 
-    Base offset and leader epoch lie outside of the CRC: what contradicts the rest is damage. So is
-    what an earlier leader wrote and a truncation had removed: it comes back where power is lost
-    before the truncation has reached the disk. A batch is accepted only when the next one agrees
-    with it, for of two that contradict each other the first may be the wrong one.
+    The CRC does not cover the base offset or the leader epoch, so inconsistent values count as
+    damage. This also detects an earlier leader's data that was truncated but reappeared because the
+    power failed before the truncation was flushed. A batch is accepted only after the next batch is
+    found to be consistent with it, because either of two conflicting batches could be the wrong
+    one.
     """
 
     def __init__(
         self, loaded: LoadedLog, index_interval_bytes: int, may_have_gaps: bool, known_epoch: int
     ) -> None:
         self._loaded = loaded
-        # The newest leader epoch in the checkpoint, if there is one.
+        # This is the newest leader epoch in the checkpoint, or -1 if there is none.
         self._known_epoch = known_epoch
         self._index_interval_bytes = index_interval_bytes
         self._may_have_gaps = may_have_gaps
@@ -179,12 +183,13 @@ class SegmentRecovery:
     def run(
         self, segment: Segment, end_offset: int, next_base: int, following: BatchHeader | None
     ) -> tuple[int, str | None]:
-        """(end offset, fault or None); `segment.size` is then that of its good batches.
+        """Recover one segment. Return its end offset and a description of the damage, if any.
 
-        `next_base` is where the segment must have ended, `following` the batch that lies there.
+        Afterwards, `segment.size` covers only the valid batches. `next_base` is the base offset of
+        the next segment, and `following` is that segment's first batch.
         """
         size = segment.size
-        segment.preexisting_bytes = 0  # what is read here is verified
+        segment.preexisting_bytes = 0  # Recovery verifies all of this data.
         segment.reset_indexes()
         segment.transaction_index.replace([])
         segment.size = 0
@@ -214,8 +219,11 @@ class SegmentRecovery:
         return self._end_offset, fault
 
     def _warn_of_unconfirmed_epoch(self, segment: Segment, last: BatchHeader) -> None:
-        """Nothing confirms the last batch's leader epoch but the checkpoint, which may be older
-        where power was lost: the batch stays, as in Apache Kafka, but the log says so."""
+        """Log a warning if only the last batch has a leader epoch that the checkpoint lacks.
+
+        The checkpoint may be out of date after a power failure, so the batch is kept, as in Apache
+        Kafka.
+        """
         epoch = last.partition_leader_epoch
         if 0 <= self._known_epoch < epoch and self._epoch < epoch:
             _LOG.warning(
@@ -226,7 +234,7 @@ class SegmentRecovery:
             )
 
     def _contradict(self, header: BatchHeader, following: BatchHeader) -> bool:
-        """Whether a batch leaves offsets out or begins an epoch, and the next one goes back."""
+        """Return whether a batch skips offsets or starts an epoch, and the next batch goes back."""
         leaves_gap = header.base_offset > self._end_offset
         begins_epoch = header.partition_leader_epoch > self._epoch
         return (leaves_gap and following.base_offset < header.next_offset) or (

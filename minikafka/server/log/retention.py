@@ -1,8 +1,8 @@
-"""Which of the oldest segments may go (cleanup.policy=delete, and DeleteRecords).
+"""Selects the old segments to delete, for `cleanup.policy=delete` and DeleteRecords.
 
-Oldest first, stopping at the first that stays: a log has no holes. Never anything that the high
-watermark has not passed. The active segment goes only if it holds something, and then an empty one
-takes its place.
+Segments are deleted oldest first, up to the first segment that must be kept, so the log never has
+gaps. Data at or above the high watermark is never deleted. The active segment is deleted only if it
+is not empty, and it is then replaced by an empty segment.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,10 +24,11 @@ def deletable_counts(
     wall_ms: int,
     max_count: int,
 ) -> dict[str, int]:
-    """How many segments, counted from the oldest, are to be deleted, by the reason why.
+    """Return how many of the oldest segments to delete for each reason, at most `max_count` in all.
 
-    In Kafka's order: those wholly below the log start offset (whatever the cleanup policy), then by
-    `retention.bytes`, then by `retention.ms`. At most `max_count` in all.
+    The rules apply in the same order as in Kafka. First come the segments that are entirely below
+    the log start offset, regardless of the cleanup policy. Then `retention.bytes` applies, and
+    finally `retention.ms`.
     """
     ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
     counts: dict[str, int] = {}
@@ -67,7 +68,7 @@ def deletable_counts(
 
 
 def largest_timestamp(disk: Disk, segment: Segment) -> int:
-    """The newest timestamp in a segment; when no record has one, the file's modification time."""
+    """Return the segment's largest timestamp, or its file's modification time if it has none."""
     segment.load_timestamps()
     if segment.largest.timestamp >= 0:
         return segment.largest.timestamp

@@ -1,7 +1,7 @@
-"""One segment: a `.log` file and its indexes.
+"""A log segment, which consists of a `.log` file and its indexes.
 
-The active segment, the last one, keeps its indexes in memory and is the only one that is written.
-A sealed segment is its files: its indexes are loaded when somebody looks and may be dropped again.
+Only the last segment of a log, the active segment, is written to. It keeps its indexes in memory. A
+sealed segment loads its indexes on demand and may drop them again to save memory.
 """
 
 import logging
@@ -24,22 +24,25 @@ _LOG = logging.getLogger("minikafka.log")
 
 MAX_RELATIVE_OFFSET = 2**31 - 1
 ROLL_TIME_UNKNOWN = -(2**63) - 1
-"""Below any timestamp: the first append after a restart makes `LogSegments` set `roll_at`."""
+"""A value for `roll_at` that is below any timestamp, so that the next append computes the limit."""
 
 DEFAULT_INDEX_INTERVAL_BYTES = 4096
 NO_TIME_ENTRY = TimeEntry(NO_TIMESTAMP, -1)
 
 
 class Segment:
-    """State of one segment.
+    """A log segment with its indexes, timestamps and limits for rolling.
 
-    `largest` is the largest timestamp and the last offset of the batch that has it, (-1, -1)
-    without any, and `first_timestamp` that of the first batch, from which `segment.ms` counts; both
-    hold after `load_timestamps()`. Beyond `roll_at` (ms) or `last_offset_limit` the next batch
-    needs a new segment; `LogSegments` sets `roll_at` and `index_entries_max` from the settings.
+    `largest` holds the largest timestamp and the last offset of the batch that contains it, or (-1,
+    -1). `first_timestamp` is the timestamp of the first batch, from which `segment.ms` is measured.
+    Both are valid only after `load_timestamps()`.
 
-    `written_ms` is -1, except in a test cluster whose clock has been moved ahead of its clients':
-    there it is the time of the last append, and the segment counts as no older than that.
+    A batch beyond `roll_at` (ms) or `last_offset_limit` needs a new segment. `LogSegments` computes
+    `roll_at` and `index_entries_max` from the topic's settings.
+
+    `written_ms` is normally -1. In a test cluster whose clock was advanced beyond its clients'
+    clocks, it is the time of the last append, and the segment's age is measured from no earlier
+    than that.
     """
 
     __slots__ = (
@@ -93,12 +96,13 @@ class Segment:
         self.largest = NO_TIME_ENTRY
         self.first_timestamp = self.written_ms = NO_TIMESTAMP
         self.has_timestamps = size == 0
-        # So many bytes were there when the log was opened. `integrity` has verified the headers of
-        # those between two positions; the next batch must not begin before `verified_next_offset`.
+        # `preexisting_bytes` is the segment's size when the log was opened. `integrity` has
+        # verified the headers from `verified_from` to `verified_to`, and the next batch must not
+        # start before `verified_next_offset`.
         self.preexisting_bytes = size
         self.verified_from = self.verified_to = 0
         self.verified_next_offset = base_offset
-        self.intact = range(0)  # the positions of batches that were seen to fit their CRCs
+        self.intact = range(0)  # The byte range in which the CRCs have been verified.
         self.last_read_position = self.crc_verified_position = -1
         self.is_corruption_logged = False
         self.indexes_written = False
@@ -116,9 +120,9 @@ class Segment:
         reserved_bytes: int = 0,
         file_suffix: str = "",
     ) -> "Segment":
-        """A new, empty segment; its `.log` is made now, its indexes at the roll or the close.
+        """Create an empty segment and its `.log` file. The indexes are written on roll or close.
 
-        `reserved_bytes` (`preallocate`) are its size on disk until then.
+        Until then, the file is preallocated to `reserved_bytes` (see the `preallocate` setting).
         """
         segment = cls(disk, directory, base_offset, 0, wall_ms, file_suffix=file_suffix)
         segment._file = disk.open(segment.files.path(LOG_SUFFIX))
@@ -129,7 +133,7 @@ class Segment:
 
     @property
     def file(self) -> DataFile:
-        """The open `.log`."""
+        """The segment's `.log` file, which is opened on first use."""
         file = self._file
         if file is None:
             file = self._file = self.files.disk.open(self.files.path(LOG_SUFFIX), create=False)
@@ -139,7 +143,7 @@ class Segment:
 
     @property
     def index(self) -> OffsetIndex:
-        """The offset index, loaded from its file or made anew if need be."""
+        """The offset index. It is loaded on first use, and rebuilt if its file is missing."""
         if self._index is None:
             try:
                 data = self.files.read(INDEX_SUFFIX) if self.size else b""
@@ -150,7 +154,7 @@ class Segment:
 
     @property
     def time_index(self) -> TimeIndex:
-        """The time index, loaded from its file or made anew if need be."""
+        """The time index. It is loaded on first use, and rebuilt if its file is missing."""
         if self._time_index is None:
             try:
                 data = self.files.read(TIME_INDEX_SUFFIX) if self.size else b""
@@ -160,10 +164,11 @@ class Segment:
         return self._time_index
 
     def load_timestamps(self) -> None:
-        """Set `largest` and `first_timestamp`, from the time index and the first batch."""
+        """Load `largest` and `first_timestamp` from the time index and the first batch."""
         if not self.has_timestamps:
             self._read_timestamps()
-            self.has_timestamps = True  # not before: there may be no descriptor to read by
+            # Set this last, because the read may fail for lack of descriptors.
+            self.has_timestamps = True
 
     def _read_timestamps(self) -> None:
         timestamp, relative_offset = self.time_index.last()
@@ -176,18 +181,18 @@ class Segment:
                 self.first_timestamp = header.max_timestamp
             if timestamp >= 0:
                 break
-            # Without entries in the time index Kafka goes by the file's age, this by headers.
+            # If the time index is empty, scan the headers. Kafka uses the file's age instead.
             if header.max_timestamp > self.largest.timestamp and is_expressible(self, header):
                 self.largest = TimeEntry(header.max_timestamp, header.last_offset)
 
     def load_for_appending(self) -> None:
-        """Read all that an append will need: behind a batch that is written nothing may fail."""
+        """Load everything that an append needs, so that nothing can fail after the write."""
         self.load_timestamps()
         self._index, self._time_index = self.index, self.time_index
         self.transaction_index.entries()
 
     def reset_indexes(self, first_timestamp: int = NO_TIMESTAMP) -> None:
-        """Start both indexes and the timestamps anew, for a segment that is empty or re-read."""
+        """Reset both indexes and the timestamps, for a segment that is empty or will be re-read."""
         self._index = OffsetIndex()
         self._time_index = TimeIndex()
         self.largest = NO_TIME_ENTRY
@@ -197,10 +202,10 @@ class Segment:
         self.indexes_written = False
 
     def rebuild_indexes(self, reason: str) -> tuple[OffsetIndex, TimeIndex]:
-        """Make both indexes anew from the batch headers; they are written at the next close."""
+        """Rebuild both indexes from the batch headers. The files are written at the next close."""
         _LOG.error("%s: rebuilding the index: %s", self.files.path(INDEX_SUFFIX), reason)
         size = self.size
-        self.file.fileno()  # without a descriptor it must fail before the indexes are emptied
+        self.file.fileno()  # If no descriptor is available, fail before the indexes are cleared.
         self.reset_indexes()
         self.size = 0
         try:
@@ -216,13 +221,13 @@ class Segment:
         return self._index, self._time_index
 
     def forget_indexes(self) -> None:
-        """Give back the memory of a sealed segment's indexes."""
+        """Drop the in-memory indexes if they can be reloaded from their files."""
         if self.indexes_written:
             self._index = None
             self._time_index = None
 
     def write_indexes(self) -> list[str]:
-        """Leave the files as they must be for a closed segment; returns what was written."""
+        """Write the index files and trim any preallocated space. Return the index file paths."""
         if self._file is not None:
             self._file.trim()
         index, time_index = self.index, self.time_index
@@ -239,15 +244,16 @@ class Segment:
     # -- writing ----------------------------------------------------------------------------------
 
     def batch_appended(self, last_offset: int, timestamp: int, size: int, interval: int) -> None:
-        """Take a batch, just written at the end, into size, timestamps and indexes.
+        """Update the size, timestamps and indexes after a batch was appended to the file.
 
-        Order as in Kafka: the largest timestamp first, then an index entry if more than `interval`
-        bytes were appended since the last one.
+        As in Kafka, the largest timestamp is updated first. Then an index entry is added if more
+        than `interval` bytes were appended since the previous entry.
         """
         if not self.size:
             self.first_timestamp = timestamp
             if self._index is None or self._time_index is None:
-                self.reset_indexes(timestamp)  # not before: thousands of logs stay empty
+                # Allocate the indexes late, because thousands of logs may stay empty.
+                self.reset_indexes(timestamp)
         index, time_index = self._index, self._time_index
         if index is None or time_index is None:
             index, time_index = self.index, self.time_index
@@ -265,9 +271,9 @@ class Segment:
         self.indexes_written = False
 
     def truncate(self, offset: int) -> int:
-        """Drop the batches that reach `offset`; returns the new end offset.
+        """Remove the batches that end at or after `offset`, and return the new end offset.
 
-        That is `offset`, or the base of a batch that holds it in its middle.
+        If `offset` is inside a batch, the new end offset is that batch's base offset.
         """
         position, size, base_offset, _ = self.find(offset)
         self.load_timestamps()
@@ -296,14 +302,15 @@ class Segment:
     # -- reading ----------------------------------------------------------------------------------
 
     def find(self, offset: int) -> tuple[int, int, int, int]:
-        """(position, size, base offset, last offset) of the first batch that reaches `offset`.
+        """Locate the first batch whose last offset is at least `offset`.
 
-        (size of the segment, 0, offset, offset) if none does. An index that does not lead to a
-        batch is made anew; CorruptLogError if the log itself is at fault.
+        Return the batch's (position, size, base offset, last offset), or (segment size, 0, offset,
+        offset) if there is no such batch. A wrong index is rebuilt. Raises `CorruptLogError` if the
+        `.log` file itself is corrupt.
         """
         base_offset = self.base_offset
         likely = self.index.batch_reaching(offset - base_offset)
-        if likely is not None:  # one small read instead of two
+        if likely is not None:  # This shortcut needs one small read instead of two.
             found = batch_holding(self.file, offset, likely[1], base_offset + likely[0])
             if found is not None:
                 return found
@@ -320,14 +327,17 @@ class Segment:
             raise self.corrupt(fault) from fault
 
     def headers(self, position: int = 0, end: int = -1) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of each batch from `position` on; CorruptLogError at a damaged one."""
+        """Yield (position, header) for each batch from `position` on.
+
+        Raises `CorruptLogError` at a damaged batch.
+        """
         try:
             yield from walk_headers(self.file, position, self.size if end < 0 else end)
         except NoBatchError as fault:
             raise self.corrupt(fault) from fault
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """The error that names this `.log` and what is wrong where; the first one is logged."""
+        """Build a `CorruptLogError` for this segment, and log the segment's first such error."""
         path = self.files.path(LOG_SUFFIX)
         if not self.is_corruption_logged:
             self.is_corruption_logged = True
@@ -335,31 +345,31 @@ class Segment:
             _LOG.error("%s: corrupt at byte %d: %s; %s", path, fault.position, fault.reason, hint)
         return CorruptLogError(path, fault.position, fault.reason)
 
-    # -- the end ----------------------------------------------------------------------------------
+    # -- flushing and closing ---------------------------------------------------------------------
 
     def truncate_file(self) -> None:
-        """Cut the `.log` to `size`, which recovery has found out."""
+        """Truncate the `.log` file to `size`, after recovery has found the last valid batch."""
         self.file.truncate(self.size)
 
     async def flush(self) -> None:
-        """Make all files of a finished segment durable."""
+        """Flush all files of a completely written segment."""
         await self.file.fsync()
         await self.files.disk.sync_paths(self.files.existing())
 
     def close(self) -> None:
-        """Give back the file; it opens again if somebody reads."""
+        """Close the `.log` file. It is reopened on the next read."""
         if self._file is not None:
             self._file.close()
             self._file = None
 
 
 def is_expressible(segment: Segment, header: BatchHeader) -> bool:
-    """Whether the segment's indexes can name the batch; a damaged header may say anything."""
+    """Return whether the batch's offset fits into the segment's 32-bit relative index entries."""
     return 0 <= header.last_offset - segment.base_offset <= MAX_RELATIVE_OFFSET
 
 
 def has_time(segment: Segment, entry: TimeEntry) -> bool:
-    """Whether a batch holds the offset of a time index entry and has its timestamp."""
+    """Return whether a time index entry matches the timestamp of the batch at its offset."""
     position, size, base_offset, _ = segment.find(entry.offset)
     if not size or base_offset > entry.offset:
         return False

@@ -1,9 +1,9 @@
-"""The files of one segment and their names, which are Kafka's.
+"""The files that belong to one segment. Their names are the same as in Kafka.
 
-00000000000000000000.log             base offset in 20 digits, and the kind of file
-00000000000000000000.log.deleted     deleted, removed after `file.delete.delay.ms`
-00000000000000000000.log.cleaned     being written by compaction; after a crash it is removed
-00000000000000000000.log.swap        complete and durable: after a crash it replaces its sources
+00000000000000000000.log           the 20-digit base offset and the file type
+00000000000000000000.log.deleted   deleted, and removed after `file.delete.delay.ms`
+00000000000000000000.log.cleaned   being written by compaction, and removed after a crash
+00000000000000000000.log.swap      fully compacted, and replaces its sources after a crash
 """
 
 from contextlib import suppress
@@ -22,7 +22,7 @@ SWAP_SUFFIX = ".swap"
 
 
 class SegmentFiles:
-    """The files of the segment that begins at `base_offset`; `file_suffix` follows their kind."""
+    """The files of the segment at `base_offset`. `file_suffix` is appended to each file name."""
 
     __slots__ = ("_base_offset", "_directory", "_file_suffix", "disk")
 
@@ -33,26 +33,26 @@ class SegmentFiles:
         self._file_suffix = file_suffix
 
     def path(self, kind: str) -> str:
-        """The path of one of them."""
+        """Return the path of the segment's file with the extension `kind`."""
         return f"{self._directory}/{self._base_offset:020d}{kind}{self._file_suffix}"
 
     def read(self, kind: str) -> bytes:
-        """What one of them holds."""
+        """Read the segment's file with the extension `kind`."""
         return self.disk.read_bytes(self.path(kind))
 
     def existing(self) -> list[str]:
-        """The paths of those that exist, `.log` last."""
+        """Return the paths of the segment's existing files, with the `.log` file last."""
         return [path for path in map(self.path, reversed(KINDS)) if self.disk.exists(path)]
 
     def rename(self, file_suffix: str) -> None:
-        """Give them another `file_suffix`: `.log` last, for with it the others count."""
+        """Change the suffix of all files. The `.log` file goes last, as it commits the rename."""
         renamed = self._file_suffix
         for path in self.existing():
             self.disk.rename(path, path.removesuffix(renamed) + file_suffix)
         self._file_suffix = file_suffix
 
     def delete(self) -> list[str]:
-        """Rename them to `.deleted`; returns their paths."""
+        """Add the suffix `.deleted` to the segment's files and return their new paths."""
         deleted = []
         for path in map(self.path, KINDS):
             with suppress(FileNotFoundError):
@@ -61,7 +61,7 @@ class SegmentFiles:
         return deleted
 
     def remove(self) -> None:
-        """Remove them at once."""
+        """Remove the segment's files immediately."""
         for path in map(self.path, KINDS):
             with suppress(FileNotFoundError):
                 self.disk.unlink(path)

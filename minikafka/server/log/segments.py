@@ -1,6 +1,4 @@
-"""The segments of one log in order: which one holds an offset, when the active one is full, and
-how segments come, go and are replaced on disk.
-"""
+"""The ordered segments of a log, with operations to find, roll, delete and replace segments."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
@@ -15,21 +13,24 @@ from minikafka.server.log.segment_files import SWAP_SUFFIX
 from minikafka.server.settings.topic import TopicSettings
 
 _RECENTLY_READ_MAX = 4
-"""Sealed segments of one log whose indexes stay in memory after a read."""
+"""The number of sealed segments per log whose indexes stay in memory after a read."""
 
 _NO_POSITION: tuple[int, Segment | None, int] = (-1, None, 0)
 
 
 class LogSegments:
-    """At least one segment: `all`, ascending; `base_offsets`, theirs; `active`, the last one.
+    """The segments of one log. There is always at least one.
 
-    What the append path needs at hand: `segment_bytes` and `index_interval_bytes` from the topic's
-    settings; `recent_positions`, where the last few batches lie, by their base offsets;
-    `last_batch_epoch`, the leader epoch of the last batch if the checkpoint has it. Whatever else
-    changes the segments resets the last two.
+    `all` lists the segments in offset order, `base_offsets` lists their base offsets, and `active`
+    is the last segment.
 
-    `truncation_count` says how often the end of the log was truncated: what was read or flushed of
-    it before is void. `wall_ms` is the time, as far as somebody has told.
+    Several values are cached for the append path. `segment_bytes` and `index_interval_bytes` come
+    from the topic's settings. `recent_positions` maps the base offsets of the latest batches to
+    their positions. `last_batch_epoch` is the leader epoch of the last batch, if that epoch is
+    checkpointed. The last two are reset whenever the list of segments changes.
+
+    `truncation_count` counts the truncations, so that readers and flushes can detect that their
+    results are stale. `wall_ms` is the most recent time that a caller has passed in.
     """
 
     __slots__ = (
@@ -66,7 +67,7 @@ class LogSegments:
         self._directory = directory
         self._random = random
         self._recently_read: tuple[Segment, ...] = ()
-        # (when to remove it, path) of files renamed to `.deleted`.
+        # These are (removal time, path) pairs for the files that were renamed to `.deleted`.
         self.deleted_files: tuple[tuple[int, str], ...] = ()
         self.on_files_deleted: Callable[[], None] | None = None
         self.truncation_count = 0
@@ -75,44 +76,47 @@ class LogSegments:
         self.configure(settings)
 
     def configure(self, settings: TopicSettings) -> None:
-        """Roll by these settings from the next append on."""
+        """Apply new topic settings, starting with the next append."""
         self.settings = settings
         self.segment_bytes = settings.segment_bytes
         self.index_interval_bytes = settings.index_interval_bytes
         self.active.roll_at = ROLL_TIME_UNKNOWN
 
     def _use(self, segments: list[Segment]) -> None:
-        """Take over another list of segments: remembered positions are void."""
+        """Replace the list of segments and invalidate the cached positions."""
         self.all = segments
         self.base_offsets = [segment.base_offset for segment in segments]
         self.active = segments[-1]
         self._recently_read = tuple(found for found in self._recently_read if found in segments)
         self.recent_positions: dict[int, int] = {}
         self.last_batch_epoch = NO_EPOCH
-        # Where the last offset asked for lies: (offset, segment, position).
+        # This caches the last result of `bytes_below` as (offset, segment, position).
         self._known_position = _NO_POSITION
-        # The places in `all` of the sealed segments with aborted transactions, once asked for.
+        # This caches the indexes in `all` of the sealed segments that have aborted transactions.
         self._with_aborted: list[int] | None = None
 
     # -- finding ----------------------------------------------------------------------------------
 
     @property
     def size_bytes(self) -> int:
-        """All bytes of all segments."""
+        """The total size of all segments in bytes."""
         return sum(segment.size for segment in self.all)
 
     def largest_timestamp(self) -> int:
-        """The largest timestamp of all records, -1 without any."""
+        """Return the largest record timestamp in the log, or -1 if there is none."""
         for segment in self.all:
             segment.load_timestamps()
         return max(segment.largest.timestamp for segment in self.all)
 
     def from_offset(self, offset: int) -> list[Segment]:
-        """The segment that holds `offset` and all behind it; all if it lies before the first."""
+        """Return the segment that contains `offset` and all later segments.
+
+        If `offset` is before the first segment, return all segments.
+        """
         return self.all[max(0, bisect_right(self.base_offsets, offset) - 1) :]
 
     def with_aborted_transactions(self, offset: int) -> Iterator[Segment]:
-        """Those of `from_offset` that may have any: most logs have none in a thousand."""
+        """Yield the segments from `offset` on that may contain aborted transactions."""
         places = self._with_aborted
         if places is None:
             indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
@@ -124,7 +128,10 @@ class LogSegments:
         yield self.active
 
     def at(self, offset: int) -> Segment:
-        """The segment that holds `offset`; only a few old ones keep their indexes in memory."""
+        """Return the segment that contains `offset`.
+
+        Only the few most recently read sealed segments keep their indexes in memory.
+        """
         segment = self.all[bisect_right(self.base_offsets, offset) - 1]
         if segment is not self.active and segment not in self._recently_read:
             self._recently_read += (segment,)
@@ -134,12 +141,12 @@ class LogSegments:
         return segment
 
     def after(self, segment: Segment) -> Segment | None:
-        """The next segment."""
+        """Return the segment that follows `segment`, or None if it is the last."""
         at = bisect_right(self.base_offsets, segment.base_offset)
         return self.all[at] if at < len(self.all) else None
 
     def bytes_below(self, segment: Segment, offset: int) -> int:
-        """How far into the segment batches lie wholly below `offset`."""
+        """Return the size of the segment's batches that lie entirely below `offset`."""
         known_offset, known_segment, position = self._known_position
         if known_offset == offset and known_segment is segment:
             return position
@@ -148,14 +155,18 @@ class LogSegments:
             return segment.size
         position, found_size, _, _ = segment.find(offset)
         if found_size:
-            # Many readers share one high watermark: remember where it lies.
+            # Many consumers read up to the same high watermark, so cache its position.
             self._known_position = (offset, segment, position)
         return position
 
     # -- rolling ----------------------------------------------------------------------------------
 
     def has_room(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
-        """Whether `size` bytes up to `last_offset` surely fit; False asks for `is_roll_due`."""
+        """Return whether the active segment certainly has space for `size` bytes up to
+        `last_offset`.
+
+        This is a quick check. If it returns False, `is_roll_due` decides.
+        """
         segment = self.active
         return (
             segment.size + size <= self.segment_bytes
@@ -164,9 +175,10 @@ class LogSegments:
         )
 
     def is_roll_due(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
-        """Whether the batch needs a new segment: bytes, age, a full index, a too distant offset.
+        """Return whether the batch needs a new segment.
 
-        An empty segment has room for any batch whose offset it can express.
+        A segment rolls when it is too large or too old, its index is full, or the relative offset
+        would overflow. An empty segment rolls only for the last reason.
         """
         active = self.active
         if not active.size:
@@ -177,15 +189,16 @@ class LogSegments:
         return not self.has_room(header.max_timestamp, last_offset, size, wall_ms)
 
     def set_roll_limits(self, first_timestamp: int) -> None:
-        """Set from when on the active segment is too old, and when its indexes are full.
+        """Compute the time and the index size at which the active segment must roll.
 
-        Age counts from the first batch's timestamp, or from the segment's creation if that has
-        none; `segment.jitter.ms` makes partitions that were created together roll apart.
+        The age is measured from the first batch's timestamp, or from the segment's creation if the
+        batch has none. `segment.jitter.ms` keeps partitions that were created together from rolling
+        at the same time.
         """
         segment, settings = self.active, self.settings
         jitter_ms, segment_ms = 0, settings.segment_ms
         if "compact" in settings.cleanup_policy:
-            # What is in the active segment cannot be compacted.
+            # The active segment cannot be compacted, so it must roll within the maximum lag.
             segment_ms = min(segment_ms, settings.max_compaction_lag_ms)
         if settings.segment_jitter_ms and self._random is not None:
             longest = min(settings.segment_jitter_ms, segment_ms)
@@ -199,7 +212,7 @@ class LogSegments:
         )
 
     def add(self, base_offset: int) -> None:
-        """Begin a new active segment."""
+        """Create a new active segment at `base_offset`."""
         self._use([*self.all, self._create(base_offset)])
 
     def _create(self, base_offset: int) -> Segment:
@@ -211,38 +224,39 @@ class LogSegments:
     # -- truncating, deleting, replacing ----------------------------------------------------------
 
     def truncate(self, offset: int) -> int:
-        """Drop what reaches `offset`, which the first segment or a later one holds.
+        """Remove the batches that end at or after `offset`, and return the new log end offset.
 
-        Returns the new log end: `offset`, or the base of a batch that holds it in its middle.
+        `offset` must not be before the first segment. If it is inside a batch, the new log end
+        offset is that batch's base offset.
         """
         self.truncation_count += 1
         count = bisect_right(self.base_offsets, offset)
         kept, dropped = self.all[:count], self.all[count:]
-        # The last one first: a crash on the way must not leave a hole.
+        # Delete the last segment first, so that a crash cannot leave a gap.
         self._delete(dropped[::-1])
         end_offset = kept[-1].truncate(offset)
         self._use(kept)
         return end_offset
 
     def start_anew(self, base_offset: int) -> None:
-        """Delete all and begin an empty segment at `base_offset`."""
+        """Delete all segments and create an empty segment at `base_offset`."""
         self.truncation_count += 1
         self._delete(self.all)
         self._use([self._create(base_offset)])
 
     def delete_oldest(self, count: int) -> None:
-        """Delete so many, but not the active one."""
+        """Delete the `count` oldest segments, which must not include the active segment."""
         dropped, kept = self.all[:count], self.all[count:]
         self._delete(dropped)
         self._use(kept)
 
     def replace(self, old: Sequence[Segment], cleaned: Segment) -> Segment:
-        """Let `cleaned`, whose files are durable, take the place of `old`; returns the new segment.
+        """Replace the adjacent sealed segments `old` with `cleaned`, and return the new segment.
 
-        `old` are sealed segments that follow each other. The renames follow each other without a
-        pause, so nobody reads between them. A crash leaves a first part of them, for directories
-        keep the order of what happens in them. Kafka uses the same names in the same order, so
-        either finishes what the other began (`log_loader`).
+        The files of `cleaned` must already be flushed. The renames run without yielding, so no read
+        sees an intermediate state. A crash leaves a prefix of the renames, because directory
+        operations are persisted in order. Kafka uses the same names and order, so either broker can
+        complete the other's swap (see `log_loader`).
         """
         at = self.all.index(old[0])
         assert self.all[at : at + len(old)] == list(old), "segments that follow each other"
@@ -264,7 +278,7 @@ class LogSegments:
         return segment
 
     def _delete(self, segments: Sequence[Segment]) -> None:
-        """Rename their files; regions that are being sent stay readable."""
+        """Rename the segments' files for later removal. Regions being sent stay readable."""
         due_ms = self.wall_ms + self.settings.file_delete_delay_ms
         paths = []
         for segment in segments:
@@ -283,7 +297,7 @@ class LogSegments:
 
 
 def index_of_segment(segments: Sequence[Segment], offset: int) -> int:
-    """Index of the segment that holds `offset`, -1 if it lies before the first."""
+    """Return the index of the segment that contains `offset`, or -1 if it precedes all segments."""
     at = len(segments) - 1
     while at >= 0 and segments[at].base_offset > offset:
         at -= 1

@@ -1,9 +1,11 @@
-"""`.txnindex`: the aborted transactions whose abort marker lies in a segment.
+"""The `.txnindex` file, which lists the transactions that were aborted in a segment.
 
-34 bytes an entry: int16 version 0, int64 producer id, first offset, last offset (of the marker) and
-last stable offset at the time of the marker. Ascending by last offset; the file exists only when
-there is an entry. Read-committed consumers get (producer id, first offset) of those that overlap
-what they fetch, and drop that producer's records up to the marker (KIP-98).
+Each entry has 34 bytes: the int16 version 0, and four int64 values. These are the producer id, the
+first offset, the offset of the abort marker, and the last stable offset at the time of the marker.
+Entries are ordered by marker offset, and the file exists only if it has entries.
+
+A consumer with `read_committed` isolation receives the producer id and first offset of each entry
+that overlaps its fetch. It then drops that producer's records up to the marker (KIP-98).
 """
 
 from struct import Struct
@@ -16,7 +18,7 @@ _VERSION = 0
 
 
 class AbortedTransaction(NamedTuple):
-    """One aborted transaction of a partition; all offsets absolute."""
+    """An aborted transaction in a partition. All offsets are absolute."""
 
     producer_id: int
     first_offset: int
@@ -25,11 +27,11 @@ class AbortedTransaction(NamedTuple):
 
 
 class TransactionIndex:
-    """The entries of one segment and their file, which is read when somebody asks.
+    """The transaction index of one segment. Its file is read on first use.
 
-    `exists` says whether there is a file, `is_incomplete` whether it lacks entries because a write
-    has failed. `is_verified`: the entries of an earlier process agree with the batches
-    (`integrity.verified_aborted_transactions`).
+    `exists` is true if the file exists. `is_incomplete` is true if the file lacks entries because a
+    write failed. `is_verified` is true once the entries from an earlier run have been checked
+    against the batches (see `integrity.verified_aborted_transactions`).
     """
 
     __slots__ = ("_entries", "_files", "exists", "is_incomplete", "is_verified")
@@ -43,20 +45,21 @@ class TransactionIndex:
 
     @property
     def path(self) -> str:
-        """The file."""
+        """The path of the `.txnindex` file."""
         return self._files.path(TRANSACTION_INDEX_SUFFIX)
 
     def entries(self) -> list[AbortedTransaction]:
-        """All entries, ascending by the offset of the abort marker; not to be changed."""
+        """Return all entries, ordered by abort marker offset. The caller must not modify them."""
         if self._entries is None:
             data = self._files.read(TRANSACTION_INDEX_SUFFIX) if self.exists else b""
             self._entries = decode_aborted(data)
         return self._entries
 
     def append(self, transaction: AbortedTransaction) -> None:
-        """Write an entry at once, after the marker that it is about.
+        """Append an entry to the index, after its abort marker has been written to the log.
 
-        OSError leaves it in memory and the file incomplete until `write_missing`.
+        If the write raises `OSError`, the entry stays in memory, and the file is incomplete until
+        `write_missing` succeeds.
         """
         self.entries().append(transaction)
         if self.is_incomplete:
@@ -72,12 +75,12 @@ class TransactionIndex:
         self.is_incomplete = False
 
     def write_missing(self) -> None:
-        """Write the file anew if it lacks entries."""
+        """Rewrite the file if an earlier write failed."""
         if self.is_incomplete:
             self.replace(self.entries())
 
     def replace(self, entries: list[AbortedTransaction]) -> None:
-        """Write the file anew with these; without entries there is no file."""
+        """Replace the index with `entries`. If there are no entries, remove the file."""
         if entries:
             self._files.disk.replace(self.path, b"".join(map(encode_aborted, entries)))
         elif self.exists:
@@ -87,19 +90,19 @@ class TransactionIndex:
         self.is_incomplete = False
 
     def truncate(self, offset: int) -> None:
-        """Drop the transactions whose marker lies at `offset` or behind."""
+        """Remove the transactions whose marker is at or after `offset`."""
         kept = [entry for entry in self.entries() if entry.last_offset < offset]
         if len(kept) != len(self.entries()):
             self.replace(kept)
 
 
 def encode_aborted(transaction: AbortedTransaction) -> bytes:
-    """One entry as it is appended to the file."""
+    """Encode one entry of a transaction index file."""
     return _ENTRY.pack(_VERSION, *transaction)
 
 
 def decode_aborted(data: bytes) -> list[AbortedTransaction]:
-    """The entries of a file; what is none (a partial last one, another version) is left out."""
+    """Decode a transaction index file, skipping unknown versions and a partial last entry."""
     whole = data[: len(data) - len(data) % _ENTRY.size]
     return [
         AbortedTransaction(*fields)

@@ -1,4 +1,4 @@
-"""The files of a log that are not flushed yet, and flushing them."""
+"""Tracks and flushes the files of a log that have unflushed changes."""
 
 import asyncio
 from errno import EIO
@@ -12,8 +12,10 @@ from minikafka.server.log.segments import LogSegments
 
 
 class UnflushedFiles:
-    """The files of one log that an fsync is due for, beside the `.log` files behind its recovery
-    point. `is_directory_new`: a loss of power may take the log's own names.
+    """Tracks the files of one log that need an fsync, and flushes them.
+
+    The `.log` files after the recovery point are always included. `is_directory_new` is true while
+    a power failure could still lose the log's directory entries.
     """
 
     __slots__ = (
@@ -34,19 +36,20 @@ class UnflushedFiles:
         self._segments = segments
         self._log = log
         self._paths: list[str] = []
-        # Those of them that an fsync is under way for.
+        # These are the paths whose fsync is in progress.
         self._being_flushed: tuple[str, ...] = ()
         self._lock: asyncio.Lock | None = None
-        # A failed fsync: the kernel forgets the pages, and the next one would "succeed".
+        # Remember a failed fsync. The kernel drops the dirty pages, so a retry would falsely
+        # succeed.
         self._failure: OSError | None = None
         self.is_directory_new = False
 
     def add(self, *paths: str) -> None:
-        """These files, or the names in a directory, have changed."""
+        """Mark the given files or directories as needing a flush."""
         self._paths += paths
 
     def write_leader_epochs(self, epochs: LeaderEpochs) -> None:
-        """Write their checkpoint if they have changed."""
+        """Write the leader epoch checkpoint if the epochs have changed."""
         if epochs.dirty:
             path = f"{self._directory}/{LEADER_EPOCHS}"
             self._disk.replace(path, encode_leader_epochs(epochs.entries()))
@@ -54,12 +57,12 @@ class UnflushedFiles:
             self.add(path)
 
     def request_flush(self) -> None:
-        """Tell whoever flushes this log that it should soon."""
+        """Notify the log's `on_flush_due` callback that the log should be flushed soon."""
         if self._log.on_flush_due is not None:
             self._log.on_flush_due(self._log)
 
     async def flush(self) -> int:
-        """See `PartitionLog.flush`."""
+        """Flush the log and return its recovery point. See `PartitionLog.flush`."""
         log = self._log
         wanted = log.log_end_offset
         if self._lock is None:
@@ -74,14 +77,14 @@ class UnflushedFiles:
             return log.recovery_point
 
     async def _flush_once(self) -> None:
-        """One round of fsyncs over all that is not known to be durable."""
+        """Call fsync once on each file that is not known to be durable."""
         self.require_no_failure()
         log, segments = self._log, self._segments
         unflushed = segments.from_offset(log.recovery_point)
         for segment in unflushed:
             segment.transaction_index.write_missing()
         end_offset, truncations = log.log_end_offset, segments.truncation_count
-        # Kept until the fsync is over: a close meanwhile, or a cancelled flush, must not lose them.
+        # Keep the paths until the fsync ends, so that a close or a cancellation cannot lose them.
         paths = self._being_flushed = (*self._being_flushed, *self._take_paths())
         try:
             for segment in unflushed:
@@ -90,21 +93,22 @@ class UnflushedFiles:
             if paths:
                 await self._disk.sync_paths(paths)
         except OSError as failure:
-            # EIO even for a full disk: the kernel has dropped these pages, and room that comes
-            # back does not bring them back.
+            # Report EIO even if the disk was only full. The kernel has dropped the dirty pages, and
+            # freeing space does not restore them.
             self._failure = OSError(EIO, failure.strerror, failure.filename)
             raise self._failure from failure
         self._being_flushed = ()
-        if segments.truncation_count == truncations:  # else the flush proves nothing
+        # After a truncation, the flushed offset is meaningless.
+        if segments.truncation_count == truncations:
             log.recovery_point = max(log.recovery_point, end_offset)
 
     def require_no_failure(self) -> None:
-        """Raises OSError if a flush has failed: nothing may be said about durability any more."""
+        """Raise `OSError` if an earlier flush failed, as the log's durability is then unknown."""
         if self._failure is not None:
             raise self._failure
 
     def take_all(self) -> list[str]:
-        """Hand over all paths that must be made durable, `.log` files too, before a clean close."""
+        """Return all paths that must be flushed for a clean close, including `.log` files."""
         log = self._log
         logs: list[str] = []
         if log.recovery_point < log.log_end_offset:
@@ -116,7 +120,7 @@ class UnflushedFiles:
         paths, self._paths = self._paths, []
         if self.is_directory_new:
             self.is_directory_new = False
-            # `partition.metadata` first: a log that is found without it is set aside as stray.
+            # Flush `partition.metadata` first, because a log without it is treated as stray.
             paths += [
                 f"{self._directory}/{PARTITION_METADATA}",
                 self._segments.active.files.path(LOG_SUFFIX),

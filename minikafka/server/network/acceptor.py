@@ -1,4 +1,4 @@
-"""One listener: its ports, and the connections that wait there until the limits allow them."""
+"""Queues the new connections of a listener until the connection limits admit them."""
 
 import asyncio
 from collections.abc import Callable
@@ -10,17 +10,18 @@ from minikafka.server.network.mute_state import NOT_ADMITTED
 from minikafka.server.network.port import Port
 
 WAITING_MAX: Final = 500
-"""Connections that one listener keeps waiting; more are closed, and their clients try again.
+"""The maximum number of connections that may wait on one listener. Further ones are closed.
 
-Kafka leaves them to the kernel, whose queue is no longer than `socket.listen.backlog.size`.
+Kafka leaves such connections in the kernel's queue, which `socket.listen.backlog.size` limits.
 """
 
 
 class Acceptor:
-    """Lets connections in one by one, in the order in which they came (Kafka: Acceptor).
+    """Admits the connections of one listener in arrival order, like Kafka's Acceptor.
 
-    Those that wait are connected, and nothing is served. `enter` is called with each whose turn has
-    come later. `ports` has two while the listener moves.
+    A waiting connection is established, but its requests are not processed. `enter` is called when
+    a waiting connection is admitted. `ports` has two entries while the listener is moving to a new
+    port.
     """
 
     def __init__(
@@ -39,7 +40,7 @@ class Acceptor:
         self._rate_timer: asyncio.TimerHandle | None = None
 
     def may_enter_now(self, connection: Connection, now_ms: int) -> bool:
-        """Whether a new connection may enter at once; else it waits."""
+        """Return True if a new connection can be admitted now. Otherwise, queue and mute it."""
         if not self.waiting and self._is_next_allowed(now_ms):
             return True
         connection.mute(NOT_ADMITTED)
@@ -47,20 +48,23 @@ class Acceptor:
         return False
 
     def look_again(self) -> None:
-        """Let those in that may: a connection has gone, time has passed or a limit has changed."""
+        """Admit as many waiting connections as the limits allow.
+
+        Call this when a connection has closed, a rate delay has ended, or a limit has changed.
+        """
         while self.waiting and self._is_next_allowed(int(self._loop.time() * 1000)):
             connection = next(iter(self.waiting))
             del self.waiting[connection]
             self._enter(connection)
 
     def limits_changed(self) -> None:
-        """The rate for which the first one waits may be another now."""
+        """Cancel the current rate delay, because the connection rate limit may have changed."""
         if self._rate_timer is not None:
             self._rate_timer.cancel()
             self._rate_is_met()
 
     def close(self) -> None:
-        """Give the ports back. Who waits is the caller's."""
+        """Close the listener's ports. The caller must close the waiting connections."""
         for port in self.ports.values():
             port.close()
         if self._rate_timer is not None:
@@ -68,7 +72,7 @@ class Acceptor:
             self._rate_timer = None
 
     def _is_next_allowed(self, now_ms: int) -> bool:
-        """Whether the next one may enter. Where only time is missing, a timer looks again."""
+        """Return whether the next connection can be admitted. Start a timer if rate-limited."""
         if not self._first_is_recorded:
             wait_ms = self._quotas.record(self.name, now_ms)
             self._first_is_recorded = True

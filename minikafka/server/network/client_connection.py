@@ -1,4 +1,4 @@
-"""A client's connection as others see it: its own parts, and whoever serves its requests."""
+"""The interface of a client connection, for request handlers and the connection's own parts."""
 
 import logging
 from collections.abc import Callable
@@ -10,10 +10,11 @@ from minikafka.server.security.listener import ListenerSecurity
 
 
 class ClientConnection(Protocol):
-    """What `Connection` offers to those that it must not import.
+    """The interface of `Connection`, for modules that cannot import that class.
 
-    `listener` is the name of the listener and `security` what that asks for, `peer` the client's
-    (host, port), `principal` who its certificate or its login says that it is.
+    `listener` is the listener's name and `security` is its security configuration. `peer` is the
+    client's (host, port). `principal` is the client's identity, as established by TLS or SASL
+    authentication.
     """
 
     listener: str
@@ -23,34 +24,34 @@ class ClientConnection(Protocol):
 
     @property
     def local(self) -> tuple[str, int]:
-        """(host, port) by which the peer has reached us."""
+        """The local (host, port) that the client connected to."""
         ...
 
     @property
     def closed(self) -> bool:
-        """Whether the connection is closed or about to be."""
+        """Whether the connection is closed or closing."""
         ...
 
     def close(self, reason: str, level: int = logging.INFO) -> None:
-        """Close, with one line in the log. Answers already given are sent, nothing else is."""
+        """Log `reason` and close the connection, after sending the responses already completed."""
         ...
 
     def abort(self, reason: str, level: int = logging.INFO) -> None:
-        """Close now: what the transport has not sent is lost."""
+        """Log `reason` and close the connection immediately, discarding any unsent data."""
         ...
 
     def when_lost(self, callback: Callable[[], None]) -> None:
-        """Have `callback` called when the connection is gone, whoever has closed it."""
+        """Register a callback to run when the connection has been closed by either side."""
         ...
 
     def mute(self, reason: int = MUTED) -> None:
-        """Serve nothing until `unmute`; most reasons stop reading, too."""
+        """Stop processing requests until `unmute`. Most reasons also pause reading."""
         ...
 
     def unmute(self, reason: int = MUTED) -> None:
-        """This reason is over."""
+        """Clear one reason for muting, and resume processing if no other reason remains."""
         ...
 
     def serve_waiting(self) -> None:
-        """Something that frames may have waited for has happened."""
+        """Retry the received requests that could not be processed earlier."""
         ...

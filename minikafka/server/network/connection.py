@@ -1,7 +1,8 @@
-"""One client's connection (Kafka: KafkaChannel): its life, and the parts that do its work.
+"""The lifecycle of one client connection, comparable to Kafka's KafkaChannel.
 
-`RequestReceiver` cuts what comes in into frames and serves them, `ResponseQueue` keeps the answers
-in order, `ResponseSender` sends them, `MuteState` says why nothing may be served or read now.
+`RequestReceiver` splits the incoming bytes into requests and dispatches them. `ResponseQueue` keeps
+the responses in order, and `ResponseSender` sends them. `MuteState` records why reading or request
+processing is paused.
 """
 
 import asyncio
@@ -32,24 +33,24 @@ logger = logging.getLogger("minikafka.network.connection")
 
 
 class ConnectionServer(RequestServer, Protocol):
-    """The server that has accepted a connection, as the connection sees it."""
+    """The interface that a connection needs from the server that accepted it."""
 
     logins: PendingLogins
 
     def admit(self, connection: "Connection") -> str | None:
-        """Take the connection in, or the reason for not doing so."""
+        """Admit or queue a new connection and return None, or return the reason to reject it."""
         ...
 
     def forget(self, connection: "Connection") -> None:
-        """The connection is gone."""
+        """Remove a closed connection from the server."""
         ...
 
 
 class Connection(asyncio.BufferedProtocol):
-    """A connection accepted by `Server`; `ClientConnection` is what requests may use of it.
+    """A client connection that a `Server` has accepted. Request handlers use `ClientConnection`.
 
-    With TLS its transport is a `TlsTransport`.
-    `quiet_since` and `was_answered` belong to the server's look for idle connections.
+    With TLS, the transport is a `TlsTransport`. The server's idle check maintains `quiet_since` and
+    `was_answered`.
     """
 
     __slots__ = (
@@ -71,9 +72,9 @@ class Connection(asyncio.BufferedProtocol):
     )
 
     _transport: asyncio.Transport
-    # The loop calls the receiver without a detour: two calls less per request.
-    get_buffer: Callable[[int], memoryview]  # type: ignore[assignment]  # loops name no arguments
-    buffer_updated: Callable[[int], None]  # type: ignore[assignment]  # the same
+    # The event loop calls the receiver's methods directly, which saves two calls per request.
+    get_buffer: Callable[[int], memoryview]  # type: ignore[assignment]
+    buffer_updated: Callable[[int], None]  # type: ignore[assignment]
 
     def __init__(
         self, server: ConnectionServer, listener: str, security: ListenerSecurity = PLAINTEXT
@@ -93,15 +94,15 @@ class Connection(asyncio.BufferedProtocol):
         self.get_buffer = self.receiver.get_buffer
         self.buffer_updated = self.receiver.buffer_updated
 
-    # --- called by the loop
+    # --- event loop callbacks
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The client is there: take it in, or refuse it."""
-        self._transport = transport  # type: ignore[assignment]  # a TCP transport is a Transport
+        """Set up a newly accepted connection, and abort it if the server rejects it."""
+        self._transport = transport  # type: ignore[assignment]  # TCP transports are Transports.
         self.mute_state.transport = self._transport
         peer = transport.get_extra_info("peername")
         if peer:
-            self.peer = (intern(peer[0]), peer[1])  # many clients have many connections
+            self.peer = (intern(peer[0]), peer[1])  # Many connections share the same host.
         if self.security.sasl is not None:
             self.receiver.gate = SaslGate(
                 self, self.receiver, self.security.sasl, self._server, self._server.logins
@@ -115,7 +116,7 @@ class Connection(asyncio.BufferedProtocol):
         _set_socket_options(transport, limits.send_buffer_bytes, limits.receive_buffer_bytes)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Called once, whoever closed the connection."""
+        """Release the connection's resources. The event loop calls this once, after any close."""
         self.mute_state.reasons |= CLOSED
         self.receiver.drop()
         self.receiver.gate = None
@@ -126,25 +127,25 @@ class Connection(asyncio.BufferedProtocol):
         on_lost, self._on_lost = self._on_lost, ()
         for callback in on_lost:
             callback()
-        # The parts know their connection. Without them it is gone with its last request, and need
-        # not wait for the garbage collector.
+        # Break the reference cycles with the parts, so that the connection is freed with its last
+        # request instead of waiting for the garbage collector.
         del self.get_buffer, self.buffer_updated, self.receiver, self.responses, self.sender
 
     def eof_received(self) -> None:
-        """The peer is through. As in Kafka, what it still waits for is not sent to it."""
+        """Handle the client's end of stream. As in Kafka, pending requests get no response."""
         self.sender.flush()
         self._end()
 
     def pause_writing(self) -> None:
-        """The peer does not keep up. Also called within a write."""
+        """Pause request processing because the client reads too slowly. A write may call this."""
         self.mute_state.reasons |= WRITE_PAUSED
 
     def resume_writing(self) -> None:
-        """The peer has taken what was written."""
+        """Resume sending responses and processing requests after the write buffer has drained."""
         self.sender.active = True
         self.mute_state.reasons &= ~WRITE_PAUSED
-        # Not at once: asyncio's own transport ends twice when a write fails, or the connection is
-        # closed, within this call.
+        # Defer the work, because asyncio's transport closes twice if a write fails or the
+        # connection is closed inside this callback.
         self._server.loop.call_soon(self._go_on)
 
     def _go_on(self) -> None:
@@ -152,30 +153,29 @@ class Connection(asyncio.BufferedProtocol):
             self.sender.pump()
             self.serve_waiting()
 
-    # --- its state, and its end
+    # --- state and closing
 
     @property
     def transport(self) -> asyncio.BaseTransport:
-        """What it reads from and writes to."""
         return self._transport
 
     @property
     def local(self) -> tuple[str, int]:
-        """(host, port) by which the peer has reached us."""
+        """The local (host, port) that the client connected to."""
         name = self._transport.get_extra_info("sockname")
         return (name[0], name[1]) if name else ("?", 0)
 
     @property
     def closed(self) -> bool:
-        """Whether the connection is closed or about to be."""
+        """Whether the connection is closed or closing."""
         return self.mute_state.reasons & CLOSED != 0
 
     def when_lost(self, callback: Callable[[], None]) -> None:
-        """Have `callback` called when the connection is gone, whoever has closed it."""
+        """Register a callback to run when the connection has been closed by either side."""
         self._on_lost += (callback,)
 
     def was_active(self) -> bool:
-        """Whether the peer has sent or taken anything since the last call."""
+        """Return whether any data was received from or sent to the client since the last call."""
         active = self.receiver.active or self.sender.active
         self.was_answered |= self.sender.active
         self.receiver.active = self.sender.active = False
@@ -183,26 +183,26 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def busy(self) -> bool:
-        """Whether silence is ours: a request in progress, or reading paused by us."""
+        """Whether the client is waiting for the broker, because of a pending request or muting."""
         reasons = self.mute_state.reasons
         if reasons & (WRITE_PAUSED | SENDING):
             return False
         return bool(self.responses) or reasons & (MUTED | OUT_OF_MEMORY) != 0
 
     def mute(self, reason: int = MUTED) -> None:
-        """Serve nothing until `unmute`; most reasons stop reading, too."""
+        """Stop processing requests until `unmute`. Most reasons also pause reading."""
         self.mute_state.reasons |= reason
         self.mute_state.update_reading()
 
     def unmute(self, reason: int = MUTED) -> None:
-        """This reason is over."""
+        """Clear one reason for muting, and resume processing if no other reason remains."""
         if self.mute_state.reasons & reason:
             self.mute_state.reasons &= ~reason
             self.serve_waiting()
             self.mute_state.update_reading()
 
     def serve_waiting(self) -> None:
-        """Something that frames may have waited for has happened."""
+        """Retry the received requests that could not be processed earlier, or finish draining."""
         state = self.mute_state
         if state.reasons & DRAINING:
             self._close_if_drained()
@@ -210,7 +210,7 @@ class Connection(asyncio.BufferedProtocol):
             self.receiver.serve_waiting_soon()
 
     def drain(self) -> None:
-        """Start no further request; close when those in progress are answered."""
+        """Stop processing new requests, and close the connection after the pending responses."""
         self.mute(DRAINING)
         self._close_if_drained()
 
@@ -219,7 +219,7 @@ class Connection(asyncio.BufferedProtocol):
             self.close("the broker shuts down", logging.DEBUG)
 
     def close(self, reason: str, level: int = logging.INFO) -> None:
-        """Close, with one line in the log. Answers already given are sent, nothing else is."""
+        """Log `reason` and close the connection, after sending the responses already completed."""
         if self.closed:
             return
         logger.log(level, "%s:%d on %s closed: %s", *self.peer, self.listener, reason)
@@ -227,12 +227,12 @@ class Connection(asyncio.BufferedProtocol):
         sending = self.mute_state.reasons & SENDING
         self._end()
         if sending:
-            self._transport.abort()  # half an answer is of no use to anybody
+            self._transport.abort()  # A partial response is useless to the client.
         else:
             self._transport.close()
 
     def abort(self, reason: str, level: int = logging.INFO) -> None:
-        """Close now: what the transport has not sent is lost."""
+        """Log `reason` and close the connection immediately, discarding any unsent data."""
         logger.log(level, "%s:%d on %s aborted: %s", *self.peer, self.listener, reason)
         if not self.closed:
             self._end()
@@ -247,12 +247,15 @@ class Connection(asyncio.BufferedProtocol):
 def _set_socket_options(
     transport: asyncio.BaseTransport, send_buffer_bytes: int, receive_buffer_bytes: int
 ) -> None:
-    """TCP_NODELAY, which loops set only on sockets they made themselves, and buffer sizes (0 and
-    -1: as the operating system likes)."""
+    """Set TCP_NODELAY and the socket buffer sizes. A size of 0 or -1 keeps the OS default.
+
+    Event loops set TCP_NODELAY only on sockets that they created themselves.
+    """
     inner = transport.get_extra_info("socket")
     if inner is None:
-        return  # the simulation's
-    # Some systems refuse options of a connection that is gone already; its end will be told.
+        return  # Simulated transports have no socket.
+    # Some systems reject options on a socket that is already disconnected. The event loop reports
+    # the disconnect separately.
     with contextlib.suppress(OSError):
         inner.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if send_buffer_bytes > 0:

@@ -1,14 +1,15 @@
-"""How many connections there may be, and how fast they may come (Kafka: ConnectionQuotas).
+"""Limits the number and the rate of connections, like Kafka's ConnectionQuotas.
 
-| limit | what happens to one too many |
+| limit | what happens to a connection over the limit |
 |---|---|
-| `max.connections`, of the broker and of a listener (KIP-402) | it waits until another has gone |
-| `max.connection.creation.rate`, of both (KIP-612) | it waits until the rate allows it |
-| `max.connections.per.ip` with its overrides | it is closed at once |
-| `connection_creation_rate`, a quota of addresses (KIP-612) | it is closed after that time |
+| `max.connections`, per broker and listener (KIP-402) | It waits until another one closes. |
+| `max.connection.creation.rate`, likewise (KIP-612) | It waits until the rate allows it. |
+| `max.connections.per.ip` and its overrides | It is closed immediately. |
+| `connection_creation_rate` quota per IP (KIP-612) | It is closed after the throttle time. |
 
-The listener between brokers is protected where there are others: the broker's own two limits do
-not hold it up, and while it takes the broker over `max.connections`, others have to go.
+If there are several listeners, the inter-broker listener is protected. The two broker-wide limits
+do not apply to it. If its connections push the broker over `max.connections`, connections on the
+other listeners are closed.
 """
 
 from collections.abc import Mapping
@@ -18,22 +19,22 @@ from minikafka.server.network.connection_rate import ConnectionRate
 from minikafka.server.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
 
 _RATES_KEPT: Final = 10_000
-"""Of addresses; beyond, those are dropped that have been quiet."""
+"""The number of IP addresses whose rates are tracked. Inactive addresses are dropped first."""
 
 
 class Refusal(NamedTuple):
-    """Why a connection is closed, and after which time."""
+    """The reason for rejecting a connection, and the delay before it is closed."""
 
     reason: str
     delay_ms: int = 0
 
 
 class ConnectionQuotas:
-    """Counts the connections that were let in.
+    """Counts the admitted connections and enforces the connection limits.
 
-    `listeners` are those on which connections may come. `ip_rates` has the new connections per
-    second that addresses may make; `default_ip_rate` is for those that have none of their own, None
-    for no limit.
+    `listeners` holds the names of the active listeners. `ip_rates` maps IP addresses to their
+    allowed connections per second. `default_ip_rate` applies to all other addresses, and None means
+    no limit.
     """
 
     def __init__(self, limits: NetworkLimits) -> None:
@@ -50,12 +51,12 @@ class ConnectionQuotas:
         self._measured_ip_rates: dict[str, ConnectionRate] = {}
 
     def reconfigure(self, limits: NetworkLimits) -> None:
-        """Other limits from now on."""
+        """Apply new connection limits."""
         self._limits = limits
         self._limits_by_listener = {}
 
     def forget_rates(self) -> None:
-        """The connections so far count for no rate."""
+        """Reset all measured connection rates."""
         self._broker_rate = self._new_rate()
         self._listener_rates.clear()
         self._measured_ip_rates.clear()
@@ -72,13 +73,13 @@ class ConnectionQuotas:
     # --- listeners
 
     def is_protected(self, listener: str) -> bool:
-        """Whether the broker's own limits leave this listener alone."""
+        """Return whether this listener is exempt from the broker-wide connection limits."""
         return listener == self._limits.inter_broker_listener and len(self.listeners) > 1
 
-    # --- limits that connections wait for
+    # --- limits that delay connections
 
     def record(self, listener: str, now_ms: int) -> int:
-        """A connection has come; how many ms it must wait for the rates to allow it."""
+        """Record a new connection and return how many ms it must wait to meet the rate limits."""
         wait_ms = 0
         if not self.is_protected(listener):
             self._broker_rate.record(now_ms)
@@ -95,19 +96,19 @@ class ConnectionQuotas:
         return wait_ms
 
     def has_slot(self, listener: str) -> bool:
-        """Whether one more connection may be on this listener now."""
+        """Return whether `max.connections` allows another connection on this listener."""
         if self.by_listener.get(listener, 0) >= self._of_listener(listener).max_connections:
             return False
         return self.total < self._limits.max_connections or self.is_protected(listener)
 
     def excess(self) -> int:
-        """How many connections of unprotected listeners must go."""
+        """Return the number of connections above `max.connections`, negative if below the limit."""
         return self.total - self._limits.max_connections
 
     # --- limits that close connections
 
     def admit(self, listener: str, ip: str, now_ms: int) -> Refusal | None:
-        """Count a connection in, unless its address has or makes too many."""
+        """Count a new connection, or return a `Refusal` if its IP address is over a limit."""
         limit = self.ip_rates.get(ip, self.default_ip_rate)
         if limit is not None and (wait_ms := self._record_ip(ip, limit, now_ms)):
             return Refusal(f"connection_creation_rate is {limit} for {ip}", wait_ms)
@@ -121,7 +122,7 @@ class ConnectionQuotas:
         return None
 
     def release(self, listener: str, ip: str) -> None:
-        """A connection that was admitted has gone."""
+        """Stop counting an admitted connection that has closed."""
         self.total -= 1
         self.by_listener[listener] -= 1
         self.by_ip[ip] -= 1

@@ -1,14 +1,15 @@
-"""How fast connections come, measured as Kafka measures rates."""
+"""Measures the rate of new connections in the same way as Kafka."""
 
 from collections import deque
 
 
 class ConnectionRate:
-    """Connections per second over the last samples, Kafka's `Rate` over `SampledStat`.
+    """The connection rate over a window of samples, like Kafka's `Rate` with a `SampledStat`.
 
-    A sample begins with the first connection that the one before is too old for. Time counts as at
-    least `sample_count` - 1 whole samples: after a quiet time that many seconds' worth of
-    connections may come at once (ten, by `quota.window.num` and `quota.window.size.seconds`).
+    A new sample starts with the first connection after the previous sample has ended. The elapsed
+    time always counts as at least `sample_count` - 1 full samples. After a quiet period, this
+    allows a burst of that many samples' worth of connections. The burst is ten seconds' worth with
+    the defaults of `quota.window.num` and `quota.window.size.seconds`.
     """
 
     __slots__ = ("_sample_count", "_sample_ms", "_samples")
@@ -16,11 +17,11 @@ class ConnectionRate:
     def __init__(self, sample_count: int, sample_ms: int) -> None:
         self._sample_count = sample_count
         self._sample_ms = sample_ms
-        # [begin, connections], the oldest first
+        # Each sample is [start time, connection count], and the oldest comes first.
         self._samples: deque[list[int]] = deque(maxlen=sample_count)
 
     def record(self, now_ms: int) -> None:
-        """One more connection."""
+        """Count one new connection."""
         samples = self._samples
         if samples and now_ms - samples[-1][0] < self._sample_ms:
             samples[-1][1] += 1
@@ -28,11 +29,11 @@ class ConnectionRate:
             samples.append([now_ms, 1])
 
     def take_back(self) -> None:
-        """The connection recorded last is not accepted after all."""
+        """Undo the last `record`, because that connection was rejected."""
         self._samples[-1][1] -= 1
 
     def throttle_time_ms(self, limit: int, now_ms: int) -> int:
-        """How long to wait until the rate is back at `limit`; at most one sample, 0 if it is."""
+        """Return the wait in ms until the rate is within `limit`, capped at one sample's length."""
         samples = self._samples
         while samples and now_ms - samples[0][0] >= self._sample_count * self._sample_ms:
             samples.popleft()
@@ -48,5 +49,5 @@ class ConnectionRate:
 
     @property
     def is_forgotten(self) -> bool:
-        """Whether no sample is left."""
+        """Whether all samples have expired."""
         return not self._samples

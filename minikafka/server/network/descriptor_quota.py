@@ -1,6 +1,7 @@
-"""Keeps the connections of a server within their share of the process's descriptors (ADR 42).
+"""Keeps a server's connections within their budget of file descriptors (ADR 42).
 
-When it is used up, a new connection takes the place of an idle one, or waits for one to go.
+When the budget is used up, a new connection replaces an idle one or waits until a connection
+closes.
 """
 
 from __future__ import annotations
@@ -19,15 +20,18 @@ logger = logging.getLogger("minikafka.network.descriptor_quota")
 
 _LOOK_EVERY_S: Final = 0.5
 _SILENT_S: Final = 0.5
-"""A connection that has never been answered may go after this time, ..."""
+"""The idle time after which a connection that never received a response may be evicted."""
 _IDLE_S: Final = 10.0
-"""... any other after this: longer than between two heartbeats."""
+"""The idle time after which any connection may be evicted. It exceeds the heartbeat interval."""
 _WARN_EVERY_S: Final = 60.0
 
 
 class DescriptorQuota:
-    """`count_sockets` also counts those that wait to be let in. `is_beside_broker`: the server is
-    that of a controller whose process has clients, too."""
+    """Decides whether a descriptor is available for a new connection, and evicts idle connections.
+
+    `count_sockets` must include the connections that wait for admission. `is_beside_broker` is true
+    for the server of a controller that shares its process with a broker.
+    """
 
     def __init__(
         self,
@@ -41,11 +45,11 @@ class DescriptorQuota:
         self._quotas = quotas
         self._count_sockets = count_sockets
         self._loop = asyncio.get_running_loop()
-        self._idle: list[Connection] = []  # the next to go is the last
+        self._idle: list[Connection] = []  # The last entry is evicted first.
         self._next_look_s = self._next_warning_s = 0.0
 
     def has_room(self, listener: str) -> bool:
-        """Whether this listener may accept one more now."""
+        """Return whether the descriptor budget allows this listener to accept a connection."""
         shares = descriptor_shares()
         allowed = shares.to_controller if self.is_beside_broker else shares.clients
         if self._quotas.is_protected(listener):
@@ -53,7 +57,7 @@ class DescriptorQuota:
         return self._count_sockets() + len(self.arriving) < allowed
 
     def make_room(self) -> bool:
-        """Close the connection that is missed least; False if all are in use."""
+        """Close the least important idle connection. Return False if no connection is idle."""
         now = self._loop.time()
         if now >= self._next_look_s:
             self._next_look_s = now + _LOOK_EVERY_S

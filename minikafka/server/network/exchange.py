@@ -1,6 +1,7 @@
-"""Requests in progress, and their answers in the order of the requests.
+"""Tracks the pending requests of a connection and sends their responses in request order.
 
-An `Exchange` is one request and its answer: a place in the `ResponseQueue` of its connection.
+An `Exchange` represents one request and its response. It is an entry in the connection's
+`ResponseQueue`.
 """
 
 import logging
@@ -15,26 +16,25 @@ from minikafka.server.network.response_sender import ResponseSender
 
 logger = logging.getLogger("minikafka.network.exchange")
 
-# The states of an exchange, in the order it passes them.
-WAITING: Final = 0  # being served, or waiting for something
-PASSABLE: Final = 1  # a Produce that has appended and waits only for replication
-READY: Final = 2  # answered, waits for the answers of earlier requests
-DONE: Final = 3  # answered and handed to the transport, or the connection is gone
+# These are the states of an exchange, in the order in which they occur.
+WAITING: Final = 0  # The request is being processed or is waiting.
+PASSABLE: Final = 1  # A Produce request has appended and only waits for replication.
+READY: Final = 2  # The response is complete and waits for earlier responses.
+DONE: Final = 3  # The response was passed to the transport, or the connection is closed.
 
 Serve = Callable[["Exchange", memoryview], None]
-"""What `Server` hands each request to."""
+"""The request handler that a `Server` calls for each request."""
 
 
 def is_produce(frame: memoryview) -> bool:
-    """Whether the request's API key is that of Produce."""
+    """Return whether the frame is a Produce request, judging by its API key."""
     return len(frame) >= 2 and frame[0] == 0 == frame[1]
 
 
 class ResponseQueue(list["Exchange"]):
-    """The exchanges of a connection that are not answered, or wait for the answers of earlier ones,
-    in the order of the requests.
+    """The exchanges of a connection whose responses have not been sent, in request order.
 
-    An exchange that is answered while it is served, with nothing before it, never gets here.
+    An exchange is never added if the queue is empty and its handler responds immediately.
     """
 
     __slots__ = ("connection", "mute_state", "sender")
@@ -48,19 +48,20 @@ class ResponseQueue(list["Exchange"]):
         self.sender = sender
 
     def serve(self, serve: Serve, frame: memoryview) -> None:
-        """Have the connection's next request served."""
+        """Create an exchange for the connection's next request and pass it to `serve`."""
         exchange = Exchange(self)
         if is_queued := bool(self):
             self.append(exchange)
         try:
             serve(exchange, frame)
-        except Exception as error:  # noqa: BLE001  # supervision: a connection owns its requests
+        # A failed request only closes its own connection.
+        except Exception as error:  # noqa: BLE001
             self.fail(error)
         if exchange.state < READY and not is_queued:
             self.append(exchange)
 
     def fail(self, error: Exception) -> None:
-        """A frame was refused or its service failed: the connection goes, and nothing else does."""
+        """Close the connection because a frame was invalid or its handler raised an exception."""
         if isinstance(error, ProtocolError):
             self.connection.close(str(error))
         else:
@@ -68,7 +69,7 @@ class ResponseQueue(list["Exchange"]):
             self.connection.close("a request failed")
 
     def send_ready(self) -> None:
-        """The first is answered: send it, and those behind it that are, too."""
+        """Send the completed responses at the head of the queue."""
         sender = self.sender
         mute_state = self.mute_state
         corked = sender.collected is not None
@@ -90,7 +91,7 @@ class ResponseQueue(list["Exchange"]):
             self.connection.serve_waiting()
 
     def lose_all(self) -> None:
-        """The connection is gone: nobody waits for anything any more."""
+        """Abandon all pending exchanges because the connection has closed."""
         lost = self.copy()
         self.clear()
         for exchange in lost:
@@ -98,16 +99,16 @@ class ResponseQueue(list["Exchange"]):
 
 
 class Exchange:
-    """A request in progress. Complete it exactly once: by `answer`, by `no_answer`, or by closing
-    the connection.
+    """A request in progress, through which the handler sends its response.
 
-    After the connection has closed, `closed` is true, the callback given to `when_closed` has been
-    or will be called, and `answer` and `no_answer` do nothing (regions are released).
+    Complete each exchange exactly once, by calling `answer` or `no_answer` or by closing the
+    connection. After the connection has closed, `closed` is true and the `when_closed` callback is
+    called. `answer` then only releases its file regions.
     """
 
     __slots__ = ("_on_closed", "_parts", "_queue", "state")
 
-    # Unset until READY: most exchanges never need it, and this is the hot path.
+    # For speed, this slot stays unset until the state is READY. Most exchanges never need it.
     _parts: Sequence[Part]
 
     def __init__(self, queue: ResponseQueue) -> None:
@@ -117,22 +118,24 @@ class Exchange:
 
     @property
     def connection(self) -> ClientConnection:
-        """The connection on which the request has come."""
+        """The connection on which the request arrived."""
         return self._queue.connection
 
     @property
     def closed(self) -> bool:
-        """Whether the connection is closed or closing: nobody will read the answer."""
+        """Whether the connection is closed or closing, so that no response can be delivered."""
         return self._queue.mute_state.reasons & CLOSED != 0
 
     def answer(self, parts: Sequence[Part]) -> None:
-        """Complete with the bytes of `parts`, one after the other, without the size prefix.
+        """Send the concatenated `parts` as the response. The size prefix is added automatically.
 
-        Takes over one release of every region. The parts must not alias the request's frame and
-        must not change afterwards: an answer may have to wait for earlier ones.
+        The exchange takes ownership of the file regions and releases them. The response may have to
+        wait for earlier responses, so the parts must not alias the request's frame or change
+        afterwards.
         """
         queue = self._queue
-        self._on_closed = None  # it may hold the exchange itself: no cycles on the hot path
+        # The callback may reference this exchange, so drop it to avoid a cycle.
+        self._on_closed = None
         if queue.mute_state.reasons and self.closed:
             self.state = DONE
             release_regions(parts)
@@ -144,19 +147,19 @@ class Exchange:
             if queue[0] is self:
                 queue.send_ready()
         else:
-            # Answered while it is being served, with nothing before it: straight to the transport.
+            # No earlier response is pending, so this one goes straight to the transport.
             self.state = DONE
             queue.sender.send(parts)
 
     def no_answer(self) -> None:
-        """Complete without a word (Produce with acks=0)."""
+        """Complete the request without sending a response, as for Produce with acks=0."""
         self.answer(())
 
     def let_produce_pass(self) -> None:
-        """Allow later Produce requests of this connection to be served before this one is answered.
+        """Allow later Produce requests on this connection to start before this one is answered.
 
-        Called when a Produce has appended and only waits for replication. Every other request goes
-        on waiting until all earlier ones are answered.
+        Call this when a Produce request has appended its records and only waits for replication.
+        All other request types still wait until every earlier request is answered.
         """
         if self.state == WAITING:
             self.state = PASSABLE
@@ -165,10 +168,10 @@ class Exchange:
                 queue.connection.serve_waiting()
 
     def when_closed(self, callback: Callable[[], None]) -> None:
-        """Have `callback` called once if the connection is lost before the answer.
+        """Register a callback to run if the connection closes before the response is given.
 
-        One callback per exchange, forgotten when it is answered. If the connection is closed
-        already, the callback is called at once.
+        An exchange has at most one callback. If the connection is already closed, the callback runs
+        immediately.
         """
         if self.closed:
             callback()
@@ -176,16 +179,16 @@ class Exchange:
             self._on_closed = callback
 
     def close(self, reason: str) -> None:
-        """Close the connection instead of answering; see `ClientConnection.close`."""
+        """Close the connection instead of responding. See `ClientConnection.close`."""
         self._queue.connection.close(reason)
 
     def take_parts(self) -> Sequence[Part]:
-        """The answer of a READY exchange, which thereby is DONE."""
+        """Return the response of a READY exchange and mark the exchange as DONE."""
         self.state = DONE
         return self._parts
 
     def lose(self) -> None:
-        """The connection is gone: release what waited, tell who waits."""
+        """Handle a closed connection: release the unsent response or run the close callback."""
         state, self.state = self.state, DONE
         if state == READY:
             release_regions(self._parts)

@@ -1,7 +1,8 @@
-"""The TLS handshakes of a server take turns, so that they hold up nobody who is through with his.
+"""Schedules TLS handshakes so that they do not delay established connections.
 
-A step of a handshake costs milliseconds of signing or verifying, and anybody can ask for a
-thousand at once. They are taken in slices, between which the loop serves everything else.
+A handshake step costs milliseconds of signing or verifying, and unauthenticated clients can start
+thousands of handshakes at the same time. The steps therefore run in time slices, and the event loop
+does its other work in between.
 """
 
 import asyncio
@@ -9,30 +10,34 @@ from typing import Final, Protocol
 
 HANDSHAKE_TIMEOUT_S: Final = 30.0
 BEGUN_MAX: Final = 1024
-"""Handshakes for which OpenSSL holds memory, about 50 KiB each. Beyond that the oldest goes."""
+"""The maximum number of handshakes in progress. Beyond it, the oldest is aborted.
+
+OpenSSL holds about 50 KiB of memory for each.
+"""
 
 _SLICE_MIN_S: Final = 0.001
 _SLICE_MAX_S: Final = 0.010
 
 
 class Handshake(Protocol):
-    """The handshake of one connection."""
+    """The TLS handshake of one connection."""
 
     def step(self) -> None:
-        """Go on with what the client has sent."""
+        """Continue the handshake with the data that the client has sent."""
         ...
 
     def give_up(self, reason: str) -> None:
-        """Close the connection."""
+        """Abort the handshake and close the connection."""
         ...
 
 
 class Handshakes:
-    """Owns the order in which handshakes go on, and the bounds on their time and number.
+    """Schedules the TLS handshakes of a server, and limits their duration and number.
 
-    Those that have begun come before new ones: else in a rush none would end before all have begun.
-    A slice lasts as long as the loop has spent on other things since the last one, within bounds:
-    a busy server still lets clients in, and gives them at most half of its time.
+    Handshakes in progress have priority over new ones. Otherwise, in a burst, none would finish
+    before all had started. Within fixed bounds, each time slice is as long as the time that the
+    event loop spent on other work since the previous slice. A busy server therefore still accepts
+    clients, but spends at most half of its time on handshakes.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -44,19 +49,19 @@ class Handshakes:
         self._is_scheduled = False
 
     def add(self, handshake: Handshake) -> None:
-        """A connection was let in: its time runs."""
+        """Start the handshake timeout for a newly admitted connection."""
         reason = f"no TLS handshake within {HANDSHAKE_TIMEOUT_S:g} s"
         self._timers[handshake] = self._loop.call_later(
             HANDSHAKE_TIMEOUT_S, handshake.give_up, reason
         )
 
     def wait_for_turn(self, handshake: Handshake) -> None:
-        """Something has come in: have `step` called."""
+        """Schedule a call to the handshake's `step`, because new data has arrived."""
         (self._going_on if handshake in self._begun else self._beginning)[handshake] = None
         self._schedule()
 
     def remove(self, handshake: Handshake) -> None:
-        """It is over, in whatever way; nothing if it was not added."""
+        """Stop tracking a handshake that has finished or failed. Ignore unknown handshakes."""
         if handshake in self._timers:
             self._timers.pop(handshake).cancel()
             for handshakes in (self._begun, self._going_on, self._beginning):

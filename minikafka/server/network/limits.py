@@ -1,4 +1,4 @@
-"""What a server allows its peers: sizes, counts and times, one attribute per setting of Kafka."""
+"""The limits on request sizes, connection counts and idle times that a server enforces."""
 
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
@@ -8,35 +8,37 @@ SendPath = Literal["auto", "write", "sendfile"]
 UNLIMITED = 2**31 - 1
 OS_DEFAULT = -1
 LISTEN_BACKLOG = 4096
-"""As many as Linux allows by default. A client beyond it waits a second for its next SYN."""
+"""The default maximum backlog on Linux. A client beyond the backlog retries after one second."""
 
 
 class ListenerLimits(NamedTuple):
-    """What one listener allows; the settings have the prefix `listener.name.NAME.`."""
+    """The connection limits of one listener, from the settings prefixed `listener.name.NAME.`."""
 
     max_connections: int
     max_connection_creation_rate: int
 
 
 class NetworkLimits:
-    """The limits of one `Server`. Read when needed, so that assigning an attribute takes effect.
+    """The limits of a `Server`. They are read on each use, so assignments take effect immediately.
 
-    - `request_max_bytes`: `socket.request.max.bytes`; a larger frame closes the connection.
-    - `queued_max_bytes`: `queued.max.request.bytes`; bound of all request buffers together
-      (at least `request_max_bytes`; 256 MiB here where Kafka has no bound).
-    - `idle_ms`: `connections.max.idle.ms`.
-    - `send_path`: how regions of files are sent; "auto" chooses by the size of the answer, see
-      `region_sender`. "sendfile" is "write" where the transport or the file does not allow it.
-    - `max_connections`, `max_connection_creation_rate`, `max_connections_per_ip`,
-      `max_connections_per_ip_overrides`: the Kafka settings of these names, see
-      `connection_quotas`. `listeners` has the first two for those that have their own.
-    - `inter_broker_listener`: the one that the broker's limits spare.
-    - `quota_sample_count`, `quota_sample_ms`: `quota.window.{num,size.seconds}`, by which rates
-      are measured.
-    - `send_buffer_bytes`, `receive_buffer_bytes`: `socket.{send,receive}.buffer.bytes`; 0 and -1
-      leave the operating system's choice.
-    - `listen_backlog`: `socket.listen.backlog.size`.
-    - `produces_in_flight_max`: Produce requests of one connection that may wait for replication.
+    - `request_max_bytes` is `socket.request.max.bytes`. A larger frame closes the connection.
+    - `queued_max_bytes` is `queued.max.request.bytes`, the total size of all request buffers. It is
+      at least `request_max_bytes`. The default is 256 MiB, whereas Kafka has no limit.
+    - `idle_ms` is `connections.max.idle.ms`.
+    - `send_path` selects how file regions are sent. "auto" chooses by response size (see
+      `region_sender`). "sendfile" falls back to "write" if the transport or the file does not
+      support it.
+    - `max_connections`, `max_connection_creation_rate`, `max_connections_per_ip` and
+      `max_connections_per_ip_overrides` are the Kafka settings with these names (see
+      `connection_quotas`). `listeners` overrides the first two per listener.
+    - `inter_broker_listener` is the listener that is exempt from the broker-wide limits.
+    - `quota_sample_count` and `quota_sample_ms` define the window for measuring rates
+      (`quota.window.num` and `quota.window.size.seconds`).
+    - `send_buffer_bytes` and `receive_buffer_bytes` are `socket.{send,receive}.buffer.bytes`. The
+      values 0 and -1 keep the operating system's default.
+    - `listen_backlog` is `socket.listen.backlog.size`.
+    - `produces_in_flight_max` is the number of Produce requests per connection that may wait for
+      replication.
     """
 
     def __init__(
@@ -77,10 +79,10 @@ class NetworkLimits:
         self.quota_sample_ms = quota_sample_ms
 
     def connections_allowed_from(self, ip: str) -> int:
-        """How many connections one address may hold."""
+        """Return the maximum number of connections from one IP address."""
         return self.max_connections_per_ip_overrides.get(ip, self.max_connections_per_ip)
 
     def of_listener(self, name: str) -> ListenerLimits:
-        """The listener's own limits, which are the broker's where it has none."""
+        """Return the listener's own limits, or the broker-wide limits if it has none."""
         found = self.listeners.get(name)
         return found or ListenerLimits(self.max_connections, self.max_connection_creation_rate)

@@ -1,4 +1,4 @@
-"""The listeners of one kind, for clients or for controllers, and what others are told of them."""
+"""Manages the broker or controller listeners of a node, and the endpoints that they advertise."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.broker")
 
 Address = tuple[str, str, int]
-"""(listener name, host, port)"""
+"""A bound address, as (listener name, host, port)."""
 
 Endpoint = tuple[str, str, int, str]
-"""(listener name, host, port, security protocol)"""
+"""An advertised endpoint, as (listener name, host, port, security protocol)."""
 
 DEFAULT_QUEUED_MAX_BYTES = 256 << 20
-"""Where `queued.max.request.bytes` is unset; Kafka has no bound then."""
+"""The default for `queued.max.request.bytes`. Kafka has no limit by default."""
 
 
 class ListenError(Exception):
-    """A port cannot be taken; the text names the listener."""
+    """A listener's port could not be bound. The message names the listener."""
 
 
 class Listeners:
-    """A server and the ports it has taken. `configured` has its listeners as the settings do."""
+    """A network server and its bound listeners. `configured` holds each listener's settings."""
 
     def __init__(self, settings: BrokerSettings, security: NodeSecurity) -> None:
         self._settings = settings
@@ -59,16 +59,16 @@ class Listeners:
 
     @property
     def addresses(self) -> list[Address]:
-        """Where it listens; ports are those that the system has given."""
+        """The address of each listener, with the port that is actually bound."""
         return [(name, told.host, self._ports[name]) for name, told in self.configured.items()]
 
     @property
     def connections(self) -> Collection[Connection]:
-        """Those that were let in."""
+        """The admitted connections on all listeners."""
         return self._server.connections
 
     def unauthenticated(self) -> list[str]:
-        """`NAME://host:port` of those where other machines get in without saying who they are."""
+        """Return `NAME://host:port` for each non-loopback listener that needs no authentication."""
         return [
             listener._replace(port=self._ports[name]).address
             for name, listener in self.configured.items()
@@ -77,13 +77,13 @@ class Listeners:
         ]
 
     def outdated(self) -> list[str]:
-        """The names of those that were out of the settings, if only for a moment."""
+        """Return the names of the listeners that were removed from the settings, even briefly."""
         return [
             name for name, each in self._security_of.items() if not self._security.follows(each)
         ]
 
     async def take_ports(self, listeners: Iterable[Listener]) -> None:
-        """Listen without letting anybody in. Raises ListenError."""
+        """Bind the listeners' ports without accepting connections yet. Raises `ListenError`."""
         for listener in listeners:
             try:
                 await self.open(listener)
@@ -91,39 +91,40 @@ class Listeners:
                 raise ListenError(f"cannot listen on {listener.address}: {error}") from error
 
     async def open(self, listener: Listener) -> None:
-        """Listen there; one that has moved is reached by its former port, too.
+        """Bind a listener. If the listener has moved to a new port, its old port also stays open.
 
-        Raises OSError, SecurityConfigError.
+        Raises `OSError` if the port cannot be bound, and `SecurityConfigError` for invalid security
+        settings.
         """
         name, security = listener.name, self._security.of_listener(listener)
         self._ports[name] = await self._server.listen(
             name, listener.host, listener.port, security=security, accept=self._is_accepting
         )
         self.configured[name], self._security_of[name] = listener, security
-        if self._is_accepting:  # the process names those of its start together
+        if self._is_accepting:  # At startup, the node logs one warning for all listeners instead.
             warn_of_unauthenticated([a for a in self.unauthenticated() if a.startswith(f"{name}:")])
 
     def close_port(self, name: str, port: int) -> None:
-        """Give back a former port of a listener; connections that came by it stay."""
+        """Close a listener's old port. Existing connections to that port stay open."""
         self._server.close_port(name, port)
 
     def remove(self, name: str) -> None:
-        """Give up a listener; its connections close when what they have asked is answered."""
+        """Remove a listener. Its connections close after their pending requests are answered."""
         self._server.remove_listener(name)
         del self.configured[name], self._ports[name], self._security_of[name]
 
     async def accept(self, serve: Serve) -> None:
-        """Let connections in, whose requests go to `serve`."""
+        """Start accepting connections, and pass their requests to `serve`."""
         self._server.serve = serve
         self._is_accepting = True
         await self._server.accept()
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Settings that may change while the broker runs."""
+        """Apply the network settings that can change while the broker is running."""
         self._server.reconfigure(network_limits(settings))
 
     def limit_addresses(self, quotas: Mapping[QuotaEntity, Mapping[str, float]]) -> None:
-        """How many connections a second addresses may make, from all client quotas (KIP-612)."""
+        """Apply the per-IP `connection_creation_rate` limits from the client quotas (KIP-612)."""
         rates = {
             name: int(keys["connection_creation_rate"])
             for ((kind, name), *_), keys in quotas.items()
@@ -134,34 +135,34 @@ class Listeners:
         connections.ip_rates = {name: rate for name, rate in rates.items() if name is not None}
 
     def connections_allowed_from(self, ip: str) -> int:
-        """How many connections one address may hold."""
+        """Return the maximum number of connections from one IP address."""
         return self._server.limits.connections_allowed_from(ip)
 
     async def resolve_hosts(self) -> None:
-        """Find the addresses of hosts that limits on connections name; addresses need no search."""
+        """Resolve the host names in the per-IP connection limits to IP addresses."""
         limits, connections = self._server.limits, self.connection_quotas
         limits.max_connections_per_ip_overrides = await _by_address(
             limits.max_connections_per_ip_overrides
         )
         rates = connections.ip_rates
         found = await _by_address(rates)
-        if connections.ip_rates is rates:  # and not changed meanwhile
+        if connections.ip_rates is rates:  # The limits may have changed during the lookup.
             connections.ip_rates = found
 
     async def drain(self, timeout_s: float) -> None:
-        """No more connections and requests; those in progress are answered."""
+        """Stop accepting connections and requests, and wait for the pending responses."""
         await self._server.drain(timeout_s)
 
     def close(self) -> None:
-        """Let go of ports and connections now."""
+        """Close all ports and connections immediately."""
         self._server.close()
 
     def advertised(self) -> list[Endpoint]:
-        """What a broker's registration names.
+        """Return the endpoints that the broker advertises in its registration.
 
-        A running broker does not change `advertised.listeners`. So a listener that was added is
-        told as it is, and one that has moved takes along what was advertised as it stood in
-        `listeners`.
+        `advertised.listeners` cannot change at runtime. A listener that was added at runtime is
+        therefore advertised with its own address. If a listener has moved, its advertised host or
+        port moves too, provided that it originally matched `listeners`.
         """
         settings = self._settings
         first = {listener.name: listener for listener in settings.listeners}
@@ -178,7 +179,7 @@ class Listeners:
         return endpoints
 
     def of_controller(self) -> list[Endpoint]:
-        """What a controller's registration names: as advertised, else as bound."""
+        """Return the endpoints that the controller registers, preferring advertised addresses."""
         settings = self._settings
         protocols = {found.name: found.security_protocol for found in settings.listeners}
         told = {found.name: found for found in settings.advertised_listeners}
@@ -191,12 +192,12 @@ class Listeners:
 
 
 def reachable_host(host: str) -> str:
-    """The host that others connect to: this machine's name for a listener on all addresses."""
+    """Return the host for clients to connect to: this machine's name if `host` is a wildcard."""
     return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
 
 
 def warn_of_unauthenticated(addresses: Sequence[str]) -> None:
-    """One line for what `Listeners.unauthenticated` has found; none if that is nothing."""
+    """Log a warning about listeners that accept unauthenticated remote clients, if any."""
     if addresses:
         logger.warning(
             "listens beyond loopback without authentication: whoever reaches %s gets in, as "
@@ -215,7 +216,7 @@ async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
     for host, limit in limits.items():
         try:
             addresses = await loop.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError) as error:  # unknown, or no name at all
+        except (OSError, UnicodeError) as error:  # The host is unknown or its name is invalid.
             logger.warning("the limit on connections from %s does not act: %s", host, error)
             continue
         found |= dict.fromkeys((str(address[4][0]) for address in addresses), limit)
@@ -233,7 +234,7 @@ def _too_early(exchange: Exchange, frame: memoryview) -> None:
 
 
 def network_limits(settings: BrokerSettings) -> NetworkLimits:
-    """The settings of the network room."""
+    """Build the `NetworkLimits` from the broker's settings."""
     queued, send_path = settings.queued_max_request_bytes, settings.minikafka_send_path
     return NetworkLimits(
         request_max_bytes=settings.socket_request_max_bytes,
@@ -261,9 +262,9 @@ def network_limits(settings: BrokerSettings) -> NetworkLimits:
 
 
 def _chosen(settings: BrokerSettings, key: str, otherwise: int) -> int:
-    """What somebody has set for a socket, or else a better value than Kafka's default.
+    """Return a socket setting if it was set explicitly, and `otherwise` instead of Kafka's default.
 
-    With Kafka's buffers of 100 KiB, which switch the kernel's tuning off, a megabyte takes several
-    turns of the loop. Its backlog of 50 needs a thread that does nothing but accept.
+    Kafka's 100 KiB buffers disable the kernel's auto-tuning, so a megabyte would take several event
+    loop iterations. Kafka's backlog of 50 is only sufficient with a dedicated acceptor thread.
     """
     return int(settings.value(key)) if key in settings.originals else otherwise

@@ -1,27 +1,27 @@
-"""The memory of requests that have not arrived in whole, shared by all connections of a server
-(`queued.max.request.bytes`; Kafka's MemoryPool).
+"""Memory for partially received requests, shared by all connections of a server.
 
-Everybody reads into one scratch buffer; a frame that arrives whole in it costs no memory at all.
-A frame that does not gets a `RequestBuffer` of its own, and its size as announced buys nothing:
+This corresponds to Kafka's MemoryPool and `queued.max.request.bytes`. All connections read into one
+scratch buffer, so a request that arrives in one read needs no allocation. Any other request gets
+its own `RequestBuffer`, whose cost depends on the bytes received and not on the declared size:
 
-- Frames up to 32 KiB get a bytearray. Larger ones get an anonymous mapping of the exact size: the
-  kernel gives pages when they are touched, so that bytes never move once they are in place, and an
-  announced 100 MiB costs what has arrived. (`bytearray(n)` touches all its pages at once.)
-- Reading goes on within what was *granted*: at first 64 KiB, then four times what has arrived.
-- Some used mappings are kept as spares: a producer of large requests finds its pages mapped.
+- Requests up to 32 KiB use a bytearray. Larger requests use an anonymous memory mapping, whose
+  pages the kernel allocates on first use. The data is never moved, and a request that declares 100
+  MiB costs only what has arrived. (`bytearray(n)` would touch all pages immediately.)
+- A connection may read only as much as it has been granted: 64 KiB at first, and then four times
+  the amount received.
+- Some freed mappings are kept as spares, so a producer of large requests reuses mapped pages.
 
-**The budget.** All request buffers together stay under `capacity`. `capacity` less one request of
-maximal size is common to all. Whoever needs more than is left waits in line, with its reading
-paused, and is served in order as memory comes back. Requests that are half there would lock each
-other out; so one connection at a time, the first in line, may overdraw the common part until its
-request has been served: the `overdraft_owner`. Hence a request within `socket.request.max.bytes`
-completes as long as its peer sends. Peers that fall silent are dropped when the server looks for
-idle connections, within seconds while others wait for memory.
+**The budget.** The total size of all request buffers stays below `capacity`. All connections share
+`capacity` minus one maximum-size request. A connection that needs more than is available pauses
+reading and waits in a FIFO queue. Partially received requests could deadlock, so one connection at
+a time, the `overdraft_owner`, may exceed the shared part until its request has been processed. Any
+request within `socket.request.max.bytes` therefore completes as long as its client keeps sending.
+While connections wait for memory, the idle check closes stalled clients within seconds.
 
-Bytes already read when it turns out that they must wait (pipelined behind a request in progress, or
-the beginning of a request for which nothing is left) are charged without asking: they are there. So
-the budget may be overdrawn by one scratch. From then on everybody reads in pieces of 4 KiB, so that
-each further connection adds at most that.
+Bytes that have already been read are always charged, even if they exceed the budget. This applies
+to pipelined requests and to the start of a request for which no memory is left. The budget can
+therefore be exceeded by one scratch buffer. After that, all connections read 4 KiB at a time, so
+each further connection adds at most that much.
 """
 
 import mmap
@@ -41,17 +41,18 @@ _SPARE_BYTES_ALL: Final = 32 << 20
 
 
 class MemoryOwner(Protocol):
-    """Who can wait for memory: a connection."""
+    """A connection that can wait for request memory."""
 
     def memory_granted(self, size: int) -> None:
-        """The `size` bytes that `MemoryPool.grow` had refused are there now."""
+        """Receive the `size` bytes that an earlier call to `MemoryPool.grow` could not grant."""
         ...
 
 
 class RequestBuffer:
-    """A frame on its way in: `filled` of `size` bytes are there, up to `granted` may be read.
+    """The buffer for a partially received request.
 
-    `charged` bytes of the budget are its own; `view` is as long as the frame.
+    `filled` of the request's `size` bytes have arrived, and the connection may read up to `granted`
+    bytes. `charged` is the amount counted against the budget. `view` spans the whole request.
     """
 
     __slots__ = ("charged", "filled", "granted", "mapping", "size", "view")
@@ -65,25 +66,25 @@ class RequestBuffer:
         self.charged = filled
 
     def window(self) -> memoryview:
-        """Where the next bytes go."""
+        """Return the part of the buffer into which the next bytes may be read."""
         return self.view[self.filled : self.granted]
 
     def next_grant(self) -> int:
-        """How many bytes more this buffer should be allowed to take."""
+        """Return the number of additional bytes to request for this buffer."""
         return min(self.size, max(_FIRST_GRANT_BYTES, _GROWTH * self.filled)) - self.granted
 
     def grant(self, size: int) -> None:
-        """Allow `size` bytes more, which have been charged."""
+        """Allow `size` more bytes to be read. The caller has already charged them to the pool."""
         self.charged += size
         self.granted += size
 
 
 class MemoryPool:
-    """The memory of one server's requests; see the module.
+    """Allocates and limits the request memory of one server. See the module documentation.
 
-    `scratch` is where a connection without a buffer of its own reads: all of `whole`, or its first
-    4 KiB when memory is short. One scratch serves all connections because an event loop calls
-    `get_buffer`, reads, and calls `buffer_updated` without anything between.
+    Connections without their own buffer read into `scratch`. That is all of `whole`, or only its
+    first 4 KiB when memory is low. One scratch buffer is enough, because the event loop runs
+    nothing else between `get_buffer` and `buffer_updated`.
     """
 
     def __init__(self, budget_bytes: int, request_max_bytes: int) -> None:
@@ -101,16 +102,16 @@ class MemoryPool:
 
     @property
     def is_short(self) -> bool:
-        """Whether somebody waits for memory."""
+        """Whether any connection is waiting for memory."""
         return bool(self._waiting)
 
     @property
     def used_bytes(self) -> int:
-        """Memory in use, spares included."""
+        """The number of bytes in use, including spare mappings."""
         return self.held_bytes + self._spare_bytes
 
     def allocate(self, size: int, head: memoryview) -> RequestBuffer:
-        """A buffer for a frame of `size` bytes of which `head` (shorter) has arrived."""
+        """Allocate a buffer for a request of `size` bytes, and copy the received `head` into it."""
         filled = len(head)
         if size <= _SMALL_BYTES:
             if self._try_common(size):
@@ -127,7 +128,10 @@ class MemoryPool:
         return buffer
 
     def grow(self, owner: MemoryOwner, buffer: RequestBuffer) -> bool:
-        """Grant the buffer more, or put the owner in line (False; `memory_granted` will tell)."""
+        """Grant more memory to a buffer. If none is available, queue the owner and return False.
+
+        A queued owner later receives a call to `memory_granted`.
+        """
         extra = buffer.next_grant()
         if self.overdraft_owner is not owner and not self._try_common(extra):
             if self.overdraft_owner is not None or self._waiting:
@@ -141,7 +145,7 @@ class MemoryPool:
         return True
 
     def charge(self, size: int) -> None:
-        """Account for bytes that are there already."""
+        """Count `size` bytes against the budget, even if that exceeds the budget."""
         self.held_bytes += size
         if self.used_bytes > self._common_bytes:
             self.drop_spares()
@@ -149,7 +153,7 @@ class MemoryPool:
                 self.scratch = self._narrow
 
     def free(self, owner: MemoryOwner, buffer: RequestBuffer) -> None:
-        """The frame has been served, or its connection is gone: take the memory back."""
+        """Free a buffer after its request was processed or its connection was closed."""
         mapping = buffer.mapping
         if (
             mapping is not None
@@ -165,7 +169,7 @@ class MemoryPool:
         self.release(buffer.charged)
 
     def release(self, size: int) -> None:
-        """Give back `size` charged bytes; whoever waits is served."""
+        """Return `size` bytes to the budget, and grant memory to waiting connections."""
         self.held_bytes -= size
         if self._waiting:
             self._serve_waiting()
@@ -173,12 +177,12 @@ class MemoryPool:
             self.scratch = self.whole
 
     def drop_spares(self) -> None:
-        """Give the spare mappings back to the operating system."""
+        """Return the spare mappings to the operating system."""
         self._spares.clear()
         self._spare_bytes = 0
 
     def _try_common(self, size: int) -> bool:
-        """Take from the common part, if it has that much and nobody is before us in line."""
+        """Reserve `size` bytes from the shared budget, if available and the wait queue is empty."""
         if self._waiting or self.held_bytes + size > self._common_bytes:
             return False
         if self.used_bytes + size > self._common_bytes:
@@ -187,7 +191,7 @@ class MemoryPool:
         return True
 
     def _serve_waiting(self) -> None:
-        """In order of arrival: nobody overtakes a large request, so it does not starve."""
+        """Grant memory to waiting connections in arrival order, so large requests do not starve."""
         while self._waiting:
             owner, size = next(iter(self._waiting.items()))
             if self.held_bytes + size > self._common_bytes:
@@ -199,7 +203,9 @@ class MemoryPool:
             owner.memory_granted(size)
 
     def _allocate_in_spare(self, size: int, filled: int) -> RequestBuffer | None:
-        """A buffer, granted in whole, in the last spare, if there is one for it."""
+        """Return a fully granted buffer in the most recent spare mapping, or None if it does not
+        fit.
+        """
         spares = self._spares
         if not spares or self._waiting:
             return None
@@ -210,15 +216,15 @@ class MemoryPool:
             buffer.granted = size
             buffer.charged = len(mapping)
             return buffer
-        return None  # too small for what is coming in now: let it go, a larger one will follow
+        return None  # Discard the unsuitable spare. The next freed mapping will replace it.
 
 
 def _anonymous_mapping(size: int) -> mmap.mmap:
-    """Private zero pages, rounded up so that a spare fits the next batch of about that size."""
+    """Map private zeroed memory, rounding the size up so that similar requests can reuse it."""
     size = (size + _FIRST_GRANT_BYTES - 1) // _FIRST_GRANT_BYTES * _FIRST_GRANT_BYTES
     if not hasattr(mmap, "MAP_PRIVATE"):
         return mmap.mmap(-1, size)
     mapping = mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
     if hasattr(mmap, "MADV_NOHUGEPAGE"):
-        mapping.madvise(mmap.MADV_NOHUGEPAGE)  # else the first byte may cost 2 MiB
+        mapping.madvise(mmap.MADV_NOHUGEPAGE)  # With huge pages, the first byte could cost 2 MiB.
     return mapping

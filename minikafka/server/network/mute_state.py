@@ -1,29 +1,29 @@
-"""Why a connection serves nothing, or is not read from, now (Kafka: ChannelMuteState).
+"""The reasons why a connection pauses reading or request processing (Kafka: ChannelMuteState).
 
-Quotas: a client that is over one is muted until its throttle time has passed. `dispatch.throttling`
-adds that reason with `Connection.mute`, and takes it back with `unmute`.
+For example, a client that exceeds a quota is muted for its throttle time. `dispatch.throttling`
+sets that reason with `Connection.mute` and clears it with `unmute`.
 """
 
 import asyncio
 from typing import Final
 
 CLOSED: Final = 1
-WRITE_PAUSED: Final = 2  # the peer does not take its answers
-SENDING: Final = 4  # an answer with regions of files is on its way
-MUTED: Final = 8  # by whoever serves the requests
-OUT_OF_MEMORY: Final = 16  # for the request that is on its way in
-DRAINING: Final = 32  # the server shuts down
-NOT_ADMITTED: Final = 64  # there are too many connections, or they come too fast
-THROTTLED: Final = 128  # the client is over a quota
+WRITE_PAUSED: Final = 2  # The client is not reading its responses.
+SENDING: Final = 4  # A response with file regions is being sent.
+MUTED: Final = 8  # The request handler has muted the connection.
+OUT_OF_MEMORY: Final = 16  # No memory is available for the incoming request.
+DRAINING: Final = 32  # The server is shutting down.
+NOT_ADMITTED: Final = 64  # A connection count or rate limit has been reached.
+THROTTLED: Final = 128  # The client has exceeded a quota.
 
 _STOPS_READING: Final = MUTED | THROTTLED | OUT_OF_MEMORY | DRAINING
-"""The others stop reading only once a whole frame is there that cannot be served."""
+"""The reasons that pause reading immediately. The others pause it once a full request waits."""
 
 
 class MuteState:
-    """`reasons` is a set of the flags above; while there is one, no frame is served.
+    """The mute state of a connection. No request is processed while any flag in `reasons` is set.
 
-    `frame_waits` says that a whole frame has been read and waits for its turn.
+    `frame_waits` is true if a complete request has been read but cannot be processed yet.
     """
 
     __slots__ = ("_reading_paused", "frame_waits", "reasons", "transport")
@@ -36,7 +36,7 @@ class MuteState:
         self._reading_paused = False
 
     def update_reading(self) -> None:
-        """Pause or resume reading as `frame_waits` and `reasons` say."""
+        """Pause or resume reading from the transport, according to `frame_waits` and `reasons`."""
         if self.reasons & CLOSED:
             return
         pause = self.frame_waits or self.reasons & _STOPS_READING != 0

@@ -1,7 +1,8 @@
-"""A port of a listener: binding it, and taking connections out of the kernel's queue (ADR 42).
+"""Binds a listener's port and accepts connections from the kernel's queue (ADR 42).
 
-The loops' own servers will not do for the second: uvloop takes one connection in a turn, which
-starves new clients of a busy broker, and asyncio takes thousands, with the last descriptors.
+The event loops' own servers are unsuitable for accepting. uvloop accepts one connection per
+iteration, which starves new clients on a busy broker. asyncio accepts thousands, which can use up
+the last file descriptors.
 """
 
 from __future__ import annotations
@@ -25,22 +26,22 @@ _PAUSE_S: Final = 0.1
 
 
 class Room(Protocol):
-    """Who says whether there is a descriptor for one more connection."""
+    """Decides whether a file descriptor is available for another connection."""
 
     arriving: Scope
-    """A task for each socket that is accepted and no connection yet."""
+    """The tasks that turn accepted sockets into connections."""
 
     def has_room(self, listener: str) -> bool:
-        """Whether this listener may accept one now."""
+        """Return whether this listener may accept another connection now."""
         ...
 
     def make_room(self) -> bool:
-        """Somebody waits: close an idle connection; False if there is none."""
+        """Close an idle connection to free a descriptor. Return False if no connection is idle."""
         ...
 
 
 class Port:
-    """One port number, on all addresses of its host. Clients are refused until `start`."""
+    """A port that is bound on all addresses of a host. Clients are refused until `start`."""
 
     def __init__(
         self, listener: str, bound: asyncio.Server, new_protocol: NewProtocol, room: Room
@@ -56,8 +57,11 @@ class Port:
         self._paused: asyncio.TimerHandle | None = None
 
     async def start(self, backlog: int) -> None:
-        """Accept connections. OSError if another process listens here by now, as both can bind."""
-        if not hasattr(self._bound.sockets[0], "dup"):  # simulated, without descriptors
+        """Start accepting connections.
+
+        Raises `OSError` if another process has started listening on the port since it was bound.
+        """
+        if not hasattr(self._bound.sockets[0], "dup"):  # Simulated sockets have no descriptors.
             await self._bound.start_serving()
         elif not self._sockets:
             self._sockets = [each.dup() for each in self._bound.sockets]
@@ -73,7 +77,7 @@ class Port:
             self._watch()
 
     def close(self) -> None:
-        """Give the port back; its connections stay."""
+        """Close the listening sockets. Existing connections stay open."""
         self._stop_watching()
         for each in self._sockets:
             each.close()
@@ -91,7 +95,7 @@ class Port:
             self._loop.remove_reader(each.fileno())
 
     def _pause(self) -> None:
-        """Whoever comes meanwhile is connected, and waits in the kernel's queue."""
+        """Stop accepting briefly. New connections wait in the kernel's queue in the meantime."""
         self._stop_watching()
         self._paused = self._loop.call_later(_PAUSE_S, self._watch)
 
@@ -122,17 +126,24 @@ class Port:
 
 
 async def bind(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
-    """Take a port, any free one for 0; `host` "" is every interface, IPv4 and IPv6. OSError."""
+    """Bind a port, or any free port if `port` is 0. Raises `OSError` on failure.
+
+    An empty `host` means all IPv4 and IPv6 interfaces.
+    """
     try:
         return await _bind_one_number(new_protocol, host, port)
     except OSError as error:
         if host or error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
             raise
-        return await _bind_one_number(new_protocol, "0.0.0.0", port)  # no IPv6 here
+        return await _bind_one_number(new_protocol, "0.0.0.0", port)  # This machine has no IPv6.
 
 
 async def _bind_one_number(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
-    """With port 0 a loop chooses a port for each address family: insist on one for all."""
+    """Bind the same port number on all addresses of `host`.
+
+    For port 0, the event loop picks a different port for each address family, so retry until they
+    match.
+    """
     loop, wanted = asyncio.get_running_loop(), port
     for attempt in range(_SAME_PORT_TRIES):
         try:

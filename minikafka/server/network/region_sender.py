@@ -1,23 +1,24 @@
-"""How regions of files reach a peer: the `send_region` seam.
+"""Sends responses that contain file regions, using either read and write or sendfile.
 
-`WriteSender` reads a piece of a file and writes it: the only way where a file has no descriptor
-(simulation) or the transport encrypts. `SendfileSender` lets the kernel send from the page cache,
-without the bytes ever being ours. CPU seconds of the server per GB, one fetch in flight, a file of
-320 MB in the page cache, uvloop, loopback, Linux 6.18; medians of 12 alternations, with quartiles
-(tests/unit/network/measure_network.py measures this):
+`WriteSender` reads a chunk of the file and writes it to the transport. That is the only option with
+TLS, and for simulated files, which have no descriptor. `SendfileSender` lets the kernel send
+directly from the page cache.
 
-| bytes per answer | 64 KiB | 256 KiB | 1 MiB |
+The table shows the server's CPU seconds per GB as the median and quartiles of 12 alternating runs
+of tests/unit/network/measure_network.py. The setup was one fetch in flight, a cached 320 MB file,
+uvloop, loopback and Linux 6.18.
+
+| bytes per response | 64 KiB | 256 KiB | 1 MiB |
 |---|---|---|---|
 | write | 0.86 (0.82-1.06) | 0.41 (0.40-0.43) | 0.34 (0.30-0.36) |
 | sendfile | 1.04 (0.98-1.10) | 0.31 (0.30-0.32) | 0.20 (0.14-0.42) |
 
-Hence "auto" is sendfile from 256 KiB on.
+The "auto" mode therefore uses sendfile for responses of 256 KiB or more.
 
-A sender holds the answers that a connection could not hand over at once: the bytes and the regions
-in order, each region pinned until its last byte is on its way. `pump` goes on until everything is
-handed over or the peer does not take more; the connection calls it again. A region that is not
-`intact`, or is shorter than promised, raises `RegionLostError`: the size of the answer has been
-announced, so the connection cannot be saved.
+A sender holds the unsent buffers and regions in order, and keeps each region pinned until its last
+byte is sent. `pump` sends until it is finished or the socket is full, and the connection calls it
+again later. If a region is no longer `intact` or is too short, the sender raises `RegionLostError`.
+The connection must then be closed, because the response size has already been sent.
 """
 
 import asyncio
@@ -34,16 +35,19 @@ from minikafka.runtime.disk import FileRegion
 from minikafka.server.network.limits import SendPath
 
 READ_BYTES: Final = 512 << 10
-"""Read from a file at a time. Nothing more is read before the transport has taken nearly all of it,
-so this, and asyncio's copy of it, is what a consumer costs that does not drain."""
+"""The number of bytes to read from a file at a time.
+
+The next chunk is read only after the transport has sent almost all of this one. A stalled consumer
+therefore costs one chunk, plus asyncio's copy of it.
+"""
 
 _SENDFILE_FROM_BYTES: Final = 256 << 10
 
 _TURN_BYTES: Final = 2 << 20
-"""Sent for one connection before the others get their turn."""
+"""The number of bytes to send on one connection before yielding to the other connections."""
 
 _JOIN_BELOW_BYTES: Final = 32 << 10
-"""Pieces below are joined: one copy of them is cheaper than one more write."""
+"""Chunks below this size are joined, because copying them is cheaper than an extra write."""
 
 _REFUSALS: Final = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.ESPIPE)
 
@@ -51,35 +55,39 @@ _MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 
 
 Part = Buffer | FileRegion
-"""An answer is a sequence of these."""
+"""One part of a response, which is either a buffer or a file region."""
 
 
 class RegionLostError(Exception):
-    """The bytes of a region are gone: truncated, or the file is shorter than the region."""
+    """A file region can no longer be read, because its file was truncated or is too short."""
 
 
 class SendfileRefusedError(Exception):
-    """The system cannot sendfile this: an uncommon file system. Nothing is lost yet."""
+    """The file system does not support sendfile. The data can still be sent with read and write."""
 
 
 class RegionSender(Protocol):
-    """Answers on their way; `parts` is what is left of them."""
+    """Sends the queued parts of responses. `parts` holds the parts that are still unsent."""
 
     parts: deque[Part]
 
     def pump(self) -> bool:
-        """Go on; True when everything is handed over. Raises RegionLostError and OSError."""
+        """Send more data, and return True if everything has been sent.
+
+        Raises `RegionLostError` or `OSError` if the response cannot be completed.
+        """
         ...
 
     def close(self) -> None:
-        """Release what is left. Called once, whether everything was sent or not."""
+        """Release the unsent parts. This is called once, whether or not everything was sent."""
         ...
 
 
 class WriteSender:
-    """Read and write. The transport is left alone while it holds more than its high water.
+    """Sends file regions by reading them and writing the bytes to the transport.
 
-    `position` is how far the region at the head has been sent.
+    Writing pauses while the transport's buffer is above its high-water mark. `position` is the
+    number of bytes of the first region that were already sent.
     """
 
     __slots__ = ("_again", "_is_paused", "_position", "_transport", "parts")
@@ -99,7 +107,7 @@ class WriteSender:
         self._again = again
 
     def pump(self) -> bool:
-        """Write until the transport says stop, or one turn is over."""
+        """Write until the transport pauses or the limit for one event loop iteration is reached."""
         parts = self.parts
         write = self._transport.write
         small: list[Buffer] = []
@@ -124,7 +132,9 @@ class WriteSender:
                 small_bytes = 0
             if size:
                 write(data)
-            del data  # before the next is read: the peer that does not drain pays for one piece
+            # Free this chunk before reading the next, so that a stalled client costs only one
+            # chunk.
+            del data
         if small:
             write(b"".join(small))
         return not parts
@@ -132,7 +142,7 @@ class WriteSender:
     def _next_piece(self) -> Buffer:
         part = self.parts[0]
         if not isinstance(part, FileRegion):
-            return self.parts.popleft()  # type: ignore[return-value]  # the check was on this part
+            return self.parts.popleft()  # type: ignore[return-value]  # Checked above.
         data = read_region(part, self._position, min(READ_BYTES, part.size - self._position))
         self._position += len(data)
         if self._position == part.size:
@@ -148,12 +158,13 @@ class WriteSender:
 
 
 class SendfileSender:
-    """sendfile(2) beside the transport, on a non-blocking duplicate of its socket.
+    """Sends file regions with sendfile(2) on a non-blocking duplicate of the transport's socket.
 
-    Neither uvloop's transport nor asyncio's lets anybody watch its own descriptor. So the sender
-    waits for the transport's buffer to be empty (with the high water at 0, `resume_writing` says
-    so), and from then until the end it alone writes to the socket. What precedes a region leaves
-    with MSG_MORE, so that it shares packets with the region.
+    The duplicate is needed because neither uvloop nor asyncio allows a writer callback on a
+    transport's own descriptor. The sender first waits for the transport's buffer to drain, by
+    setting the high-water mark to 0 and waiting for `resume_writing`. It is then the only writer
+    until it finishes. Data before a region is sent with MSG_MORE, so that it shares packets with
+    the region.
     """
 
     __slots__ = ("_again", "_socket", "_transport", "_watching", "parts", "position")
@@ -173,7 +184,7 @@ class SendfileSender:
         self._socket = duplicate
 
     def pump(self) -> bool:
-        """Send until the socket is full, or one turn is over."""
+        """Send until the socket is full or the limit for one event loop iteration is reached."""
         if self._transport.get_write_buffer_size():
             self._transport.set_write_buffer_limits(high=0)
             return False
@@ -182,8 +193,9 @@ class SendfileSender:
             while self.parts and turn_bytes < _TURN_BYTES:
                 offered, sent = self._send_some()
                 if sent < offered:
-                    # Full. The peer may have made a little room by now, but each little piece wakes
-                    # it: waiting until a third is free costs 0.29 instead of 0.47 CPU-s/GB.
+                    # The socket is full. Do not retry right away, because each small write wakes
+                    # the client. Waiting until a third of the buffer is free costs 0.29 instead of
+                    # 0.47 CPU-seconds per GB.
                     break
                 turn_bytes += sent
         if self.parts and not self._watching:
@@ -192,7 +204,7 @@ class SendfileSender:
         return not self.parts
 
     def _send_some(self) -> tuple[int, int]:
-        """Bytes of the first part offered to the socket, and taken."""
+        """Send from the first part. Return the number of bytes offered and the number sent."""
         part = self.parts[0]
         if isinstance(part, FileRegion):
             size = part.size
@@ -230,12 +242,12 @@ class SendfileSender:
         return sent
 
     def take_rest(self) -> tuple[deque[Part], int]:
-        """What is left, and how far its head has been sent, for another sender."""
+        """Remove and return the unsent parts, with the bytes already sent from the first part."""
         rest, self.parts = self.parts, deque()
         return rest, self.position
 
     def close(self) -> None:
-        """Leave the socket to the transport and release the regions that were not sent."""
+        """Hand the socket back to the transport and release the regions that were not sent."""
         if self._watching:
             asyncio.get_running_loop().remove_writer(self._socket.fileno())
         if not self._transport.is_closing():
@@ -247,26 +259,30 @@ class SendfileSender:
 def should_sendfile(
     path: SendPath, size: int, transport: asyncio.WriteTransport, parts: Iterable[Part]
 ) -> bool:
-    """Whether the setting wants it for an answer of `size` bytes, and the kernel can do it: a plain
-    socket, and a descriptor behind every region."""
+    """Return whether to use sendfile for a response of `size` bytes.
+
+    The `path` setting must select it, the socket must be unencrypted, and every region's file must
+    have a descriptor.
+    """
     return (
         (path == "sendfile" or (path == "auto" and size >= _SENDFILE_FROM_BYTES))
         and hasattr(os, "sendfile")
-        and transport.get_extra_info("socket") is not None  # not in simulation and test kit
+        # The simulation and the test kit have no socket.
+        and transport.get_extra_info("socket") is not None
         and transport.get_extra_info("sslcontext") is None
         and all(p.file.fileno() is not None for p in parts if isinstance(p, FileRegion))
     )
 
 
 def release_regions(parts: Iterable[Part]) -> None:
-    """Give back the pins of an answer that will not be sent."""
+    """Release the file regions of a response that will not be sent."""
     for part in parts:
         if isinstance(part, FileRegion):
             part.release()
 
 
 def read_region(region: FileRegion, position: int, size: int) -> bytes:
-    """Bytes of a region that are about to be sent; raises RegionLostError and OSError."""
+    """Read exactly `size` bytes from a region. Raises `RegionLostError` or `OSError`."""
     if not region.intact:
         raise RegionLostError("a file was cut below a region to be sent")
     data = region.read(position, size)

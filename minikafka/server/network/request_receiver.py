@@ -1,10 +1,10 @@
-"""The receiving half of a connection: bytes to frames, frames to `serve` (Kafka: NetworkReceive).
+"""Splits a connection's incoming bytes into requests and dispatches them (Kafka: NetworkReceive).
 
-The loop reads into the server's scratch, or into a frame's own buffer when the frame did not arrive
-in whole (see `memory_pool`). Frames are served as they are cut. The next one is served when
-nothing is pending; or when it is a Produce and everything pending is a Produce that
-`let_produce_pass`. Otherwise it waits as bytes: what has been read is kept, reading pauses. So it
-is, too, while the connection's `MuteState` has a reason.
+The event loop reads into the server's scratch buffer, or into the request's own buffer if the
+request did not arrive in one read (see `memory_pool`). A request is dispatched if no earlier
+request is pending. A Produce request is also dispatched if all pending requests are Produce
+requests that have called `let_produce_pass`. Otherwise, or while the connection is muted, the
+received bytes are kept and reading pauses.
 """
 
 import asyncio
@@ -22,11 +22,11 @@ from minikafka.server.network.memory_pool import (
 from minikafka.server.network.mute_state import CLOSED, OUT_OF_MEMORY
 
 _TLS_HANDSHAKE: Final = 0x1603
-"""How a ClientHello begins: the type of its record, and the major version."""
+"""The first two bytes of a TLS ClientHello: the record type and the major version."""
 
 
 class RequestServer(Protocol):
-    """What all connections of a server share, as far as receiving goes; read when needed."""
+    """The server state that all request receivers share. The attributes are read on each use."""
 
     loop: asyncio.AbstractEventLoop
     limits: NetworkLimits
@@ -34,30 +34,30 @@ class RequestServer(Protocol):
     serve: Serve
 
     def memory_is_short(self) -> None:
-        """Somebody has begun to wait for request memory."""
+        """Notify the server that a connection has started to wait for request memory."""
         ...
 
 
 class Gate(Protocol):
-    """Stands between one connection and `RequestServer.serve`: see `sasl_gate`."""
+    """Intercepts a connection's requests before `RequestServer.serve`. See `sasl_gate`."""
 
     frame_max_bytes: int
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """Takes each frame in the place of the server."""
+        """Handle a request frame instead of the server's handler."""
         ...
 
     def holds(self, size: int) -> None:
-        """The connection has come to hold so many bytes of the server's memory."""
+        """Record that the connection now holds `size` bytes of the server's request memory."""
         ...
 
 
 class RequestReceiver:
-    """Cuts what is read into frames and hands each to `server.serve`, when its turn has come.
+    """Splits the received bytes into request frames and passes them to `server.serve` in order.
 
-    Bytes that are not served yet are in at most one of: `_prefix`, 1-3 bytes of a size prefix;
-    `_buffer`, a frame in its own buffer; `_waiting`, whole frames that must wait. `active` is set
-    whenever bytes have come in.
+    Unprocessed bytes are held in at most one of three attributes. `_prefix` holds 1 to 3 bytes of a
+    size prefix, `_buffer` holds one frame in its own buffer, and `_waiting` holds complete frames
+    that must wait. `active` is set whenever data arrives.
     """
 
     __slots__ = (
@@ -85,11 +85,13 @@ class RequestReceiver:
 
     @property
     def buffer_bytes(self) -> int:
-        """Size of the request that is half there, in memory that others may wait for; or 0."""
+        """The size of the request that occupies a buffer from the memory pool, or 0 if there is
+        none.
+        """
         return self._buffer.size if self._buffer is not None else 0
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Called by the loop: where to read to. `buffer_updated` follows at once."""
+        """Return the buffer that the event loop reads into just before calling `buffer_updated`."""
         buffer = self._buffer
         if buffer is not None:
             return buffer.window()
@@ -101,7 +103,7 @@ class RequestReceiver:
         return self._memory.scratch
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Called by the loop: `nbytes` are where `get_buffer` said."""
+        """Process the `nbytes` bytes that the event loop has read into the buffer."""
         self.active = True
         buffer = self._buffer
         if buffer is not None:
@@ -118,7 +120,7 @@ class RequestReceiver:
             self._keep(rest)
 
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
-        """Serve the whole frames in `data[:end]` as far as the order allows; returns the rest."""
+        """Dispatch the complete frames in `data[:end]` that may run now, and return the rest."""
         server, queue = self._server, self._queue
         position = 0
         queue.sender.collected = []
@@ -141,7 +143,7 @@ class RequestReceiver:
         return data[position:end]
 
     def _serve_buffer(self, buffer: RequestBuffer) -> None:
-        """Serve the frame that is whole in its own buffer, or keep it if it is not its turn."""
+        """Dispatch the complete frame in `buffer`, or keep it if it must wait."""
         queue = self._queue
         if (queue or queue.mute_state.reasons) and not self._may_serve(buffer.view):
             self._let_frame_wait()
@@ -164,7 +166,7 @@ class RequestReceiver:
         )
 
     def _keep(self, rest: memoryview) -> None:
-        """What could not be served of a read: whole frames that wait, or the start of one."""
+        """Save the unprocessed bytes of a read: waiting frames or the start of a frame."""
         if self._queue.mute_state.reasons & CLOSED:
             return
         arrived = len(rest) - PREFIX_BYTES
@@ -191,18 +193,18 @@ class RequestReceiver:
             self._server.memory_is_short()
 
     def memory_granted(self, size: int) -> None:
-        """Called by the memory when the turn is ours; see `MemoryPool.grow`."""
+        """Resume reading after the memory pool has granted `size` bytes. See `MemoryPool.grow`."""
         assert self._buffer is not None, "only a frame on its way in waits for memory"
         self._buffer.grant(size)
         self.active = True
         self._queue.connection.unmute(OUT_OF_MEMORY)
 
     def abort_slow_request(self) -> None:
-        """Called by the server: others have waited too long for the memory of our request."""
+        """Abort the connection because its slow request holds memory that others need."""
         self._queue.connection.abort("too slow a request, and others wait for its memory")
 
     def drop(self) -> None:
-        """Forget what was received and not served."""
+        """Discard all received data that has not been processed, and free its memory."""
         buffer, self._buffer = self._buffer, None
         waiting, self._waiting = self._waiting, None
         self._prefix = b""
@@ -211,10 +213,12 @@ class RequestReceiver:
         if waiting is not None:
             self._memory.release(_size_of_read(waiting))
 
-    # --- frames that waited for their turn
+    # --- waiting frames
 
     def serve_waiting_soon(self) -> None:
-        """Look at the frames that wait. Not at once: who calls is in the middle of something."""
+        """Retry the waiting frames in the next event loop iteration, to avoid re-entering the
+        caller.
+        """
         if not self._resuming:
             self._resuming = True
             self._server.loop.call_soon(self._serve_waiting)
@@ -224,7 +228,7 @@ class RequestReceiver:
         self._queue.mute_state.update_reading()
 
     def _serve_waiting(self) -> None:
-        """Serve what has waited, as far as possible, and read on when nothing waits any more."""
+        """Dispatch the waiting frames that may run now, and resume reading if none remain."""
         self._resuming = False
         if self._queue.mute_state.reasons & CLOSED:
             return
@@ -258,5 +262,5 @@ def _starts_with_whole_frame(data: memoryview) -> bool:
 
 
 def _size_of_read(waiting: memoryview) -> int:
-    """What was charged for the frames that wait; the view shrinks as they are served."""
+    """Return the memory charged for the waiting frames, which is the size of the whole buffer."""
     return memoryview(waiting.obj).nbytes

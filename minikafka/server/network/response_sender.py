@@ -1,10 +1,8 @@
-"""The sending half of a connection: answers to the transport, by the cheapest way (NetworkSend).
+"""Writes a connection's responses to its transport with few copies and system calls.
 
-Answers given while the frames of one read are served are joined into one write. Answers
-with regions of files go to a region sender (`region_sender`), and while that is at work everything
-queues behind it.
-
-TLS: the transport encrypts, so `should_sendfile` says no.
+This corresponds to Kafka's NetworkSend. The responses to the requests from one read are combined
+into one write. Responses with file regions go to a region sender (see `region_sender`), and later
+responses queue behind them. TLS connections never use sendfile.
 """
 
 import asyncio
@@ -35,17 +33,17 @@ logger = logging.getLogger("minikafka.network.response_sender")
 _pack_size = Struct(">i").pack
 
 _JOINED_MAX_BYTES: Final = 64 << 10
-"""Answers joined before they are written: what a transport takes before it pauses us."""
+"""The limit for combined responses, which is what a transport buffers before it pauses writing."""
 
 _UNJOINED_FROM_BYTES: Final = 32 << 10
-"""Answers from here on are written by themselves: copying them costs more than a write."""
+"""Responses of at least this size are written separately, as a copy costs more than a write."""
 
 
 class ResponseSender:
-    """Sends answers in the order in which it gets them.
+    """Sends the responses of one connection in the order in which it receives them.
 
-    While more answers may follow at once, `collected` is a list of what is not written yet; who
-    made it calls `uncork`. `active` is set whenever the peer has taken something.
+    To combine several responses into one write, the caller sets `collected` to a list and later
+    calls `uncork`. `active` is set whenever the client has accepted data.
     """
 
     __slots__ = (
@@ -78,19 +76,19 @@ class ResponseSender:
         self._collected_bytes = 0
 
     def send(self, parts: Sequence[Part]) -> None:
-        """Send an answer whose turn it is; one without parts is none."""
+        """Send the next response. An empty sequence of parts means that there is no response."""
         if not parts:
             return
         if FileRegion in map(type, parts):
             self._send_regions(parts)
             return
-        size = sum(map(len, parts))  # type: ignore[arg-type]  # none is a region
+        size = sum(map(len, parts))  # type: ignore[arg-type]  # No part is a region.
         if self._region_sender is not None:
             self._region_sender.parts.extend((_pack_size(size), *parts))
         elif size >= _UNJOINED_FROM_BYTES:
             if self.collected:
                 self.flush()
-            # One system call for all of them, and no copy.
+            # This sends all parts with one system call and without joining them.
             self.transport.writelines((_pack_size(size) + parts[0], *parts[1:]))  # type: ignore[arg-type,operator]
         elif (collected := self.collected) is not None:
             collected.append(_pack_size(size))
@@ -102,13 +100,13 @@ class ResponseSender:
             self.transport.write(b"".join((_pack_size(size), *parts)))  # type: ignore[arg-type]
 
     def flush(self) -> None:
-        """Hand the collected answers to the transport, and go on collecting."""
+        """Write the collected responses to the transport, and keep collecting."""
         if self.collected:
             self.uncork()
             self.collected = []
 
     def uncork(self) -> None:
-        """Hand the collected answers to the transport, and collect no more."""
+        """Write the collected responses to the transport, and stop collecting."""
         collected, self.collected, self._collected_bytes = self.collected, None, 0
         if collected and not self.transport.is_closing():
             self.transport.write(b"".join(collected))
@@ -116,7 +114,7 @@ class ResponseSender:
     def _send_regions(self, parts: Sequence[Part]) -> None:
         size = sum([part.size if isinstance(part, FileRegion) else len(part) for part in parts])
         framed = [_pack_size(size), *parts]
-        if type(parts[0]) is bytes:  # one system call less
+        if type(parts[0]) is bytes:  # Joining the size prefix saves a system call.
             framed[:2] = [_pack_size(size) + parts[0]]
         if self._region_sender is not None:
             self._region_sender.parts.extend(framed)
@@ -130,7 +128,7 @@ class ResponseSender:
                 if self._duplicate is not None:
                     sender = SendfileSender(transport, self._duplicate, framed, self.pump)
         except OSError as error:
-            self._refuse_sendfile(error)  # no descriptor is left
+            self._refuse_sendfile(error)  # No descriptor is available.
         self._start(
             sender or WriteSender(transport, framed, self._is_write_paused, self._pump_soon)
         )
@@ -141,7 +139,7 @@ class ResponseSender:
         self.pump()
 
     def pump(self) -> None:
-        """Go on with an answer that a region sender is at work on, if there is one."""
+        """Continue sending the current response with file regions, if there is one."""
         sender = self._region_sender
         if sender is None or self._mute_state.reasons & CLOSED:
             return
@@ -160,7 +158,7 @@ class ResponseSender:
             self._pump_soon()
             return
         except (RegionLostError, OSError) as error:
-            # A peer that has gone is an OSError, too; `close` releases the rest.
+            # A client disconnect also raises OSError. `close` releases the remaining regions.
             self._connection.abort(str(error))
             return
         self._region_sender = None
@@ -178,7 +176,7 @@ class ResponseSender:
         return self._mute_state.reasons & WRITE_PAUSED != 0
 
     def close(self) -> None:
-        """The connection is gone: release what has not been sent."""
+        """Release the unsent responses after the connection has closed."""
         self.collected = None
         sender, self._region_sender = self._region_sender, None
         if sender is not None:
@@ -188,7 +186,10 @@ class ResponseSender:
 
 
 def _duplicate_socket(transport: asyncio.BaseTransport) -> socket | None:
-    """None beyond the share of duplicates: a new descriptor has the lowest number that is free."""
+    """Duplicate the transport's socket, or return None if too many descriptors are in use.
+
+    A new descriptor gets the lowest free number, so that number serves as a cheap usage check.
+    """
     duplicate: socket = transport.get_extra_info("socket").dup()
     if duplicate.fileno() < descriptor_shares().duplicates:
         return duplicate

@@ -1,7 +1,7 @@
-"""Keeps a connection's requests from being served while it has no SASL session.
+"""Blocks a connection's requests until the client has authenticated with SASL.
 
-The gate is gone once a session without an end has begun; listeners without SASL never have one.
-`PendingLogins` bounds what connections cost before their first login.
+The gate is removed once the connection has a session that never expires. Listeners without SASL
+have no gate. `PendingLogins` limits the resources that unauthenticated connections can use.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ logger = logging.getLogger("minikafka.network.sasl_gate")
 LOGIN_TIMEOUT_S: Final = 30.0
 PENDING_MAX: Final = 10_000
 PENDING_MAX_BYTES: Final = 16 << 20
-"""Of the memory for requests: the rest is for those who have logged in."""
+"""The request memory that all unauthenticated connections may use together."""
 
 
 class PendingLogins:
-    """The connections of a server that have not logged in yet, the oldest first.
+    """The connections of a server that have not authenticated yet, oldest first.
 
-    Each has `LOGIN_TIMEOUT_S`. When they are too many the oldest is closed, and when they hold too
-    much memory the one that holds most: who logs in as clients do is neither.
+    Each connection must authenticate within `LOGIN_TIMEOUT_S`. If there are too many, the oldest is
+    closed. If they use too much memory, the largest user is closed. Normal clients authenticate
+    quickly with small requests, so they are not affected.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -39,17 +40,20 @@ class PendingLogins:
         self._held_bytes = 0
 
     def add(self, connection: ClientConnection) -> None:
-        """A new connection."""
+        """Start the authentication timeout for a new connection."""
         if len(self._timers) >= PENDING_MAX:
             self._evict(next(iter(self._timers)), f"{PENDING_MAX} connections have not logged in")
-        # Quietly, like an idle one: controllers and port monitors connect and say nothing.
+        # Log the timeout at debug level, because controllers and port monitors connect without
+        # sending.
         reason = f"no login within {LOGIN_TIMEOUT_S:g} s"
         self._timers[connection] = self._loop.call_later(
             LOGIN_TIMEOUT_S, connection.abort, reason, logging.DEBUG
         )
 
     def holds(self, connection: ClientConnection, size: int) -> None:
-        """It has come to hold `size` bytes, in the place of what it held before."""
+        """Update the request memory that an unauthenticated connection holds, and enforce the
+        limit.
+        """
         if connection not in self._timers:
             return
         self._held_bytes += size - self._held.get(connection, 0)
@@ -59,7 +63,7 @@ class PendingLogins:
             self._evict(largest, "no login yet, and others need the memory of its request")
 
     def remove(self, connection: ClientConnection) -> None:
-        """It has logged in, or is gone; nothing for any other."""
+        """Stop tracking a connection that has authenticated or closed. Ignore unknown ones."""
         if (timer := self._timers.pop(connection, None)) is not None:
             timer.cancel()
             self._held_bytes -= self._held.pop(connection, 0)
@@ -70,7 +74,7 @@ class PendingLogins:
 
 
 class SaslGate:
-    """Carries out what the connection's `SaslAuthenticator` decides, and sets its principal."""
+    """Passes a connection's requests through its `SaslAuthenticator`, and sets its principal."""
 
     def __init__(
         self,
@@ -90,7 +94,10 @@ class SaslGate:
         pending.add(connection)
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """As `Gate.serve`. Raises ProtocolError."""
+        """Handle a SASL request, or forward an allowed request to the server.
+
+        Raises `ProtocolError` if the request is not allowed in the current authentication state.
+        """
         authenticator, server = self._authenticator, self._server
         now_ms = int(server.loop.time() * 1000)
         if authenticator.admits(frame, now_ms):
@@ -102,7 +109,7 @@ class SaslGate:
         elif reply.refusal is not None:
             where = *self._connection.peer, self._connection.listener
             logger.info("%s:%d on %s: authentication failed: %s", *where, reply.refusal)
-            # The exchange stays open meanwhile, and so nothing behind it is looked at.
+            # The exchange stays open during the delay, so no later request is processed.
             delay_s = self._listener.failure_delay_ms / 1000
             server.loop.call_later(delay_s, self._refuse, exchange, reply.frame)
         else:
@@ -112,7 +119,7 @@ class SaslGate:
             exchange.answer([reply.frame or b""])
 
     def holds(self, size: int) -> None:
-        """As `Gate.holds`."""
+        """Report the connection's request memory to the limit for unauthenticated connections."""
         self._pending.holds(self._connection, size)
 
     def _frame_limit(self) -> int:

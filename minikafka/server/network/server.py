@@ -1,4 +1,4 @@
-"""Listeners, and what all connections of a server share."""
+"""The network server, which owns the listeners and the state that their connections share."""
 
 import asyncio
 import logging
@@ -31,28 +31,29 @@ _OVERDRAFT_BYTES_PER_MS: Final = 256
 
 
 class Server:
-    """Accepts connections and hands each request to `serve(exchange, frame)`.
+    """Accepts connections and passes each request to `serve(exchange, frame)`.
 
-    `serve` is called on the loop's thread with a writable memoryview of the frame (without its size
-    prefix) that is valid only during the call: copy what outlives it. It answers through the
-    exchange, then or later. `ProtocolError` out of it closes the connection with a line in the log,
-    any other exception with a traceback; neither goes further.
+    `serve` runs on the event loop. It receives a writable memoryview of the request without its
+    size prefix. The view is valid only during the call, so the handler must copy anything that it
+    needs later. The handler responds through the exchange, immediately or later. If it raises an
+    exception, only that connection is closed. A `ProtocolError` is logged as one line, and other
+    exceptions with a traceback.
 
-    **Idle connections.** One timer per server looks at all connections; one that neither receives
-    nor takes bytes for `idle_ms` (up to a tenth more) is closed, half a request or not. A request
-    in progress, such as a parked fetch, is not idle. While somebody waits for request memory, a
-    half-received request has 10 s of silence, and the one that overdraws the memory 10 s and its
-    size at 256 KB/s in all.
+    **Idle connections.** One timer checks all connections. A connection that transfers no data for
+    `idle_ms` (up to 10 % longer) is closed, even in the middle of a request. A connection with a
+    pending request, such as a long-polling fetch, is not idle. While connections wait for request
+    memory, a partial request may stall for only 10 s. The request that exceeds the memory budget
+    must then complete within 10 s plus its transfer time at 256 KB/s.
 
-    **Too many connections.** `quotas` decides, see there. `connections` are those that were let in;
-    others wait at their `Acceptor`, or to be closed. Before any of that, `descriptors` says whether
-    one may be accepted at all.
+    **Connection limits.** `descriptors` decides whether a socket can be accepted at all, and
+    `quotas` decides whether the connection is admitted. `connections` holds the admitted
+    connections. The others wait in their `Acceptor` or are about to be closed.
 
-    **TLS** lies below the connection, and begins its handshake when that is let in.
+    **TLS.** The handshake starts when the connection is admitted.
     """
 
     def __init__(self, limits: NetworkLimits, serve: Serve) -> None:
-        """Made inside the running loop that will serve."""
+        """Create the server. Call this from the event loop that will run it."""
         self.limits = limits
         self.quotas = ConnectionQuotas(limits)
         self.serve = serve
@@ -65,12 +66,14 @@ class Server:
         self.refused_count = 0
         self.idle_closed_count = 0
         self._acceptors: dict[str, Acceptor] = {}
-        self._throttled: dict[Connection, asyncio.TimerHandle] = {}  # closed after their time
+        # These connections exceeded a per-IP rate and are closed after their throttle time.
+        self._throttled: dict[Connection, asyncio.TimerHandle] = {}
         self._draining = False
         self._empty: asyncio.Future[None] | None = None
         self._idle_check_timer: asyncio.TimerHandle | None = None
         self._checks_for_shortage = False
-        self._overdraft: tuple[object, float] | None = None  # whose it is, and since when
+        # This is the owner of the memory overdraft, and the time when it was first seen.
+        self._overdraft: tuple[object, float] | None = None
 
     # --- listening
 
@@ -83,11 +86,12 @@ class Server:
         security: ListenerSecurity = PLAINTEXT,
         accept: bool = True,
     ) -> int:
-        """Listen as `name`, on one more port if it has one; returns the port, which the system
-        chooses when `port` is 0.
+        """Bind a port for the listener `name` and return the port number. A listener can have
+        several.
 
-        `host` "" is every interface, IPv4 and IPv6, on one port. Without `accept` the port is only
-        taken, and clients are refused until `accept()`. Raises OSError.
+        If `port` is 0, the system picks a free port. An empty `host` means all IPv4 and IPv6
+        interfaces. If `accept` is false, clients are refused until `accept()` is called. Raises
+        `OSError` if the port cannot be bound.
         """
         new_connection = partial(self._new_connection, name, security)
         taken = Port(name, await bind(new_connection, host, port), new_connection, self.descriptors)
@@ -103,21 +107,21 @@ class Server:
         return taken.number
 
     async def accept(self) -> None:
-        """Let clients in on the ports that `listen` has only taken. Raises OSError."""
+        """Start accepting connections on all bound ports. Raises `OSError` on failure."""
         for acceptor in list(self._acceptors.values()):
             for port in list(acceptor.ports.values()):
                 await port.start(self.limits.listen_backlog)
 
     def bound_hosts(self, name: str) -> list[str]:
-        """The addresses that a listener's sockets have."""
+        """Return the IP addresses that a listener's sockets are bound to."""
         return [host for port in self._acceptors[name].ports.values() for host in port.hosts]
 
     def close_port(self, name: str, port: int) -> None:
-        """Take no more connections there; those that came by it stay."""
+        """Close one port of a listener. Existing connections to that port stay open."""
         self._acceptors[name].ports.pop(port).close()
 
     def remove_listener(self, name: str) -> None:
-        """Close its ports, and its connections when their requests in progress are answered."""
+        """Close a listener's ports, and close its connections after their pending responses."""
         acceptor = self._acceptors.pop(name)
         acceptor.close()
         self.quotas.listeners.discard(name)
@@ -140,7 +144,7 @@ class Server:
         return TlsTransport(connection, security.tls, self._handshakes, self.memory)
 
     def reconfigure(self, limits: NetworkLimits) -> None:
-        """Other limits from now on. Connections beyond them close, the idle ones first."""
+        """Apply new limits, and close the connections above `max.connections`, idle ones first."""
         self.limits = limits
         self.quotas.reconfigure(limits)
         self._close_excess()
@@ -149,7 +153,7 @@ class Server:
             acceptor.look_again()
 
     def admit(self, connection: Connection) -> str | None:
-        """Take a new connection in, now or when its turn has come; or the reason to close it."""
+        """Admit or queue a new connection and return None, or return the reason to reject it."""
         if self._draining:
             self.refused_count += 1
             return "the broker shuts down"
@@ -164,7 +168,10 @@ class Server:
         return None
 
     def _enter(self, connection: Connection, now: float) -> str | None:
-        """Count the connection in; or the reason to close it now, if its address has too many."""
+        """Apply the per-IP limits and register the connection. Return the reason to close it now.
+
+        Return None if the connection was admitted, or will be closed after a throttle delay.
+        """
         refusal = self.quotas.admit(connection.listener, connection.peer[0], int(now * 1000))
         if refusal is None:
             connection.quiet_since = now
@@ -184,7 +191,7 @@ class Server:
         return None
 
     def _enter_late(self, connection: Connection) -> None:
-        """Called by its acceptor: a connection that has waited enters, or has to go after all."""
+        """Admit a connection that has waited in its acceptor, or abort it if it is over a limit."""
         refusal = self._enter(connection, self.loop.time())
         if refusal:
             connection.abort(refusal, logging.WARNING)
@@ -192,7 +199,7 @@ class Server:
             connection.unmute(NOT_ADMITTED)
 
     def _close_excess(self) -> None:
-        """Close what is beyond `max.connections`, the longest idle first (KIP-402)."""
+        """Close the connections above `max.connections`, longest idle first (KIP-402)."""
         count = self.quotas.excess()
         if count <= 0:
             return
@@ -202,7 +209,7 @@ class Server:
             connection.abort(f"idle, and max.connections is {self.limits.max_connections}")
 
     def forget(self, connection: Connection) -> None:
-        """The connection is gone, whether it was let in or not."""
+        """Remove a closed connection, whether it was admitted, waiting or throttled."""
         if connection in self.connections:
             del self.connections[connection]
             self.quotas.release(connection.listener, connection.peer[0])
@@ -217,10 +224,7 @@ class Server:
             self._acceptors[connection.listener].waiting.pop(connection, None)
 
     async def drain(self, timeout_s: float) -> None:
-        """Stop accepting, let requests in progress be answered for `timeout_s`, close.
-
-        No connection is left on return.
-        """
+        """Stop accepting, wait up to `timeout_s` for pending responses, and close everything."""
         self._stop_listening()
         for connection in list(self.connections):
             connection.drain()
@@ -233,7 +237,7 @@ class Server:
                 logger.info("%d connections are still busy and closed now", busy_count)
         self.close()
         await self._until_empty()
-        while self.descriptors.arriving:  # they are refused as they come
+        while self.descriptors.arriving:  # Sockets that are still being accepted will be rejected.
             await yield_to_loop()
 
     async def _until_empty(self) -> None:
@@ -263,7 +267,7 @@ class Server:
     # --- idle connections
 
     def memory_is_short(self) -> None:
-        """Somebody has begun to wait for request memory: look more often."""
+        """Check for stalled connections more often, because a connection is waiting for memory."""
         if not self._checks_for_shortage and self._idle_check_timer is not None:
             self._idle_check_timer.cancel()
             self._schedule_idle_check()
@@ -302,7 +306,7 @@ class Server:
         self._schedule_idle_check()
 
     def _limit_overdraft(self, now: float) -> None:
-        """Others wait until the request that overdraws the memory is served: bound its time."""
+        """Abort the request that exceeds the memory budget if it blocks other requests too long."""
         owner = self.memory.overdraft_owner
         if self._overdraft is None or self._overdraft[0] is not owner:
             self._overdraft = (owner, now)

@@ -1,4 +1,4 @@
-"""The server's side of one TLS session, as bytes in and bytes out (Java: SSLEngine)."""
+"""The server side of a TLS session, which works on in-memory buffers like Java's SSLEngine."""
 
 from __future__ import annotations
 
@@ -14,21 +14,24 @@ if TYPE_CHECKING:
     from minikafka.server.security.tls.contexts import SslContexts
 
 PIECE_BYTES: Final = 64 << 10
-"""Received, and encrypted, at a time. OpenSSL's buffers in memory grow to this and never shrink."""
+"""The number of bytes to receive or encrypt at a time.
+
+OpenSSL's memory buffers grow to this size and never shrink.
+"""
 _HANDSHAKE_MAX_BYTES: Final = 128 << 10
 
 _HANDSHAKE_RECORD: Final = 0x16
 _INTERNAL_ERROR_ALERT: Final = bytes.fromhex("15030300020250")
-"""Kafka's answer to plaintext. Clients know these bytes, and tell their users to turn TLS on."""
+"""The alert that Kafka sends to plaintext clients, which then tell their users to enable TLS."""
 _UNKNOWN_CA_ALERT: Final = bytes.fromhex("15030300020230")
 _BAD_CERTIFICATE_ALERT: Final = bytes.fromhex("1503030002022a")
 
 
 class TlsSession:
-    """Owns OpenSSL's state of a connection, which is made with the first step of the handshake.
+    """The OpenSSL state of one connection, which is created by the first handshake step.
 
-    `receive` takes what the socket has read. `handshake_bytes` counts the client's part of the
-    handshake; `peer_is_through` says that its close_notify has come.
+    Pass the data from the socket to `receive`. `handshake_bytes` counts the handshake bytes that
+    the client has sent. `peer_is_through` is true after the client's close_notify has arrived.
     """
 
     __slots__ = (
@@ -54,15 +57,16 @@ class TlsSession:
         self.peer_is_through = False
 
     def receive_handshake(self, data: memoryview) -> None:
-        """As `receive`, before the handshake is done."""
+        """Pass data from the socket to OpenSSL while the handshake is in progress."""
         if not self.handshake_bytes:
             self._is_tls = data[0] == _HANDSHAKE_RECORD
         self.handshake_bytes += self.receive(data)
 
     def shake_hands(self, contexts: SslContexts) -> bool:
-        """Go on with what was received; whether it is done. The first `contexts` are kept.
+        """Continue the handshake with the received data, and return whether it is complete.
 
-        Raises HandshakeRefused; `records` then has the alert.
+        The `contexts` of the first call are used for the whole session. Raises `HandshakeRefused`
+        on failure, and `records` then returns the alert to send.
         """
         if not self._is_tls:
             self.refuse("the client speaks plaintext, and this listener TLS")
@@ -76,8 +80,9 @@ class TlsSession:
         except ssl.SSLWantReadError:
             return False
         except ssl.SSLError as error:
-            # Kafka names its authorities, so most clients withhold a foreign certificate and hear
-            # bad_certificate. `ssl` cannot name them. TLS 1.3 encrypts its alert, which stays.
+            # Kafka lists its certificate authorities, so most clients withhold an untrusted
+            # certificate and get bad_certificate. The `ssl` module cannot send that list, so
+            # replace the alert to match. TLS 1.3 alerts are encrypted and stay unchanged.
             alert = self.records()
             self._outgoing.write(_BAD_CERTIFICATE_ALERT if alert == _UNKNOWN_CA_ALERT else alert)
             has_key = self._contexts.stores.keys
@@ -86,12 +91,12 @@ class TlsSession:
         return True
 
     def refuse(self, reason: str) -> NoReturn:
-        """Raises HandshakeRefused, for a reason that OpenSSL has no alert for."""
+        """Queue an internal_error alert and raise `HandshakeRefused` with the given reason."""
         self._outgoing.write(_INTERNAL_ERROR_ALERT)
         raise HandshakeRefused(reason)
 
     def principal(self) -> KafkaPrincipal:
-        """Who the client's certificate says that it is. Raises HandshakeRefused."""
+        """Return the principal from the client's certificate. Raises `HandshakeRefused`."""
         assert self._contexts is not None, "the handshake is done"
         try:
             return self._contexts.principal_of(self._tls.getpeercert(binary_form=True))
@@ -100,11 +105,11 @@ class TlsSession:
             raise
 
     def records(self) -> bytes:
-        """What TLS itself has to send: its part of the handshake, or an alert."""
+        """Return the pending TLS protocol data to send, such as handshake messages or an alert."""
         return self._outgoing.read()
 
     def encrypt(self, data: Buffer) -> list[bytes]:
-        """The records that carry `data`."""
+        """Encrypt `data` and return the resulting TLS records."""
         rest, records = memoryview(data), []
         while rest:
             rest = rest[self._tls.write(rest[:PIECE_BYTES]) :]
@@ -112,23 +117,27 @@ class TlsSession:
         return records
 
     def decrypt(self, buffer: memoryview) -> tuple[int, bool]:
-        """How many bytes it has put there, and whether something may be left. Raises SSLError."""
+        """Decrypt into `buffer`. Return the number of bytes, and whether more data may be pending.
+
+        Raises `ssl.SSLError` if the data is invalid.
+        """
         tls, incoming = self._tls, self._incoming
         size, room = 0, len(buffer)
         try:
             while incoming.pending or tls.pending():
                 if size == room:
                     return size, True
-                count: int = tls.read(room - size, buffer[size:])  # type: ignore[assignment]  # with a buffer it counts
+                # With a buffer, `read` returns a count.
+                count: int = tls.read(room - size, buffer[size:])  # type: ignore[assignment]
                 if not count:
                     self.peer_is_through = True
                     return size, True
                 size += count
         except ssl.SSLWantReadError:
-            return size, False  # half a record
+            return size, False  # Only part of a TLS record has arrived.
         return size, False
 
     def close(self) -> None:
-        """End an open session; `records` then has the close_notify."""
-        with suppress(ssl.SSLError):  # it would wait for the peer's, which nobody needs
+        """Close an established session. `records` then returns the close_notify alert to send."""
+        with suppress(ssl.SSLError):  # Do not wait for the client's close_notify.
             self._tls.unwrap()

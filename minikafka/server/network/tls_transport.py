@@ -1,8 +1,9 @@
-"""TLS between a socket and its `Connection` (Kafka: SslTransportLayer; ADR 28).
+"""The TLS layer between a socket and its `Connection` (Kafka: SslTransportLayer, see ADR 28).
 
-The loops' own TLS closes a failed handshake without its alert, keeps one context for the life of a
-listener, and shakes hands before the limits on connections are asked. So OpenSSL is driven here,
-through memory. The connection sees a transport that delivers nothing before the handshake is done.
+The event loops' built-in TLS is unsuitable. It closes a failed handshake without sending the alert,
+cannot change a listener's context, and performs the handshake before the connection limits are
+checked. This module therefore drives OpenSSL through memory buffers. The connection receives no
+data until the handshake is complete.
 """
 
 from __future__ import annotations
@@ -36,14 +37,17 @@ class _State(Enum):
     NOT_ADMITTED = auto()
     HANDSHAKE = auto()
     OPEN = auto()
-    ENDED = auto()  # what still comes in is dropped
+    ENDED = auto()  # Incoming data is discarded.
 
 
 _OPEN: Final = _State.OPEN
 
 
 class TlsTransport(asyncio.BufferedProtocol):
-    """The protocol of a socket, and the transport of `connection`, whose principal it sets."""
+    """Acts as the protocol for a socket and as the transport for `connection`.
+
+    It also sets the connection's principal from the client's certificate.
+    """
 
     _transport: asyncio.Transport
 
@@ -60,19 +64,19 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._linger: asyncio.TimerHandle | None = None
         self._is_reading = True
 
-    # --- the socket's protocol
+    # --- protocol callbacks from the event loop
 
     def connection_made(self, transport: Any) -> None:
-        """Called by the loop. The limits on connections count it from now on."""
+        """Announce the new socket to the connection, which subjects it to the connection limits."""
         self._transport = transport
-        self.connection.connection_made(self)  # type: ignore[arg-type]  # what it needs of one
+        # This class has the methods that it needs.
+        self.connection.connection_made(self)  # type: ignore[arg-type]
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Called by the loop. The scratch is free again once OpenSSL has its copy."""
+        """Return the shared scratch buffer, which is reusable once OpenSSL has copied the data."""
         return self._pool.scratch[: PIECE_BYTES if self._state is _OPEN else _HANDSHAKE_PIECE_BYTES]
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Called by the loop."""
         data = self._pool.whole[:nbytes]
         if self._state is _OPEN:
             self._session.receive(data)
@@ -82,24 +86,21 @@ class TlsTransport(asyncio.BufferedProtocol):
             if self._state is _State.HANDSHAKE:
                 self._handshakes.wait_for_turn(self)
             elif self._session.handshake_bytes < _HANDSHAKE_PIECE_BYTES:
-                return  # reading on shows whether it leaves while it waits to be let in
+                return  # Keep reading, to notice if the client disconnects while it waits.
             self._transport.pause_reading()
 
     def pause_writing(self) -> None:
-        """Called by the loop."""
         self.connection.pause_writing()
 
     def resume_writing(self) -> None:
-        """Called by the loop."""
         self.connection.resume_writing()
 
     def eof_received(self) -> None:
-        """Called by the loop, which then closes the socket."""
+        """Forward the client's EOF to the connection. The event loop then closes the socket."""
         if self._state is _OPEN:
             self.connection.eof_received()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Called by the loop."""
         if self._state is _State.HANDSHAKE and self._session.handshake_bytes:
             self._log_failure("the client has gone in the middle of it")
         if self._linger is not None:
@@ -110,7 +111,7 @@ class TlsTransport(asyncio.BufferedProtocol):
     # --- the handshake
 
     def begin(self) -> None:
-        """The server has let the connection in: a handshake may cost something from now on."""
+        """Start the handshake, now that the server has admitted the connection."""
         self._state = _State.HANDSHAKE
         self._handshakes.add(self)
         if self._session.handshake_bytes:
@@ -118,12 +119,13 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._handshakes.wait_for_turn(self)
 
     def step(self) -> None:
-        """Called by `Handshakes`: go on with what has come in."""
+        """Continue the handshake with the received data. `Handshakes` schedules these calls."""
         try:
             if self._factory.is_closed:
                 self._session.refuse("the TLS settings of this listener could not be applied")
             if self._session.shake_hands(self._factory.contexts):
-                if self.connection.security.sasl is None:  # else the login says who it is
+                # With SASL, the principal comes from SASL authentication instead.
+                if self.connection.security.sasl is None:
                     self.connection.principal = self._session.principal()
                 self._handshakes.remove(self)
                 self._state = _OPEN
@@ -134,15 +136,16 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._read_on()
 
     def give_up(self, reason: str) -> None:
-        """Called by `Handshakes`. Who never sent a byte only looked whether somebody listens."""
+        """Abort the handshake. Log at debug level if the client sent nothing, like a port check."""
         has_begun = self._session.handshake_bytes
         self.connection.abort(reason, logging.INFO if has_begun else logging.DEBUG)
 
     def _refuse(self, reason: str) -> None:
-        """Send the alert, and leave the client time to read it.
+        """Send the TLS alert, and give the client time to read it before closing.
 
-        To close a socket with unread bytes resets the connection, and with TLS 1.3 the client has
-        sent its first request by now: it would see a broker that is down, and try for ever.
+        Closing a socket with unread data resets the connection, and a TLS 1.3 client has already
+        sent its first request. Without the delay, the client would conclude that the broker is down
+        and retry forever.
         """
         self._log_failure(reason)
         self._send_records()
@@ -151,41 +154,42 @@ class TlsTransport(asyncio.BufferedProtocol):
         if not self._transport.is_closing():
             self._transport.resume_reading()
             if self._transport.can_write_eof():
-                with suppress(OSError):  # the client has gone; the loop will say so
+                with suppress(OSError):  # The event loop reports a disconnect separately.
                     self._transport.write_eof()
 
     def _log_failure(self, reason: str) -> None:
         host, port = self.connection.peer
         logger.info("%s:%d on %s failed the TLS handshake: %s", host, port, self.listener, reason)
 
-    # --- the connection's transport
+    # --- transport methods for the connection
 
     def write(self, data: Buffer) -> None:
-        """Encrypt and send; the socket's transport buffers what the peer does not take."""
+        """Encrypt and send `data`. The underlying transport buffers what cannot be sent yet."""
         if self._state is _OPEN:
-            # Not by `writelines`, which never pauses us in some Pythons (CVE-2024-12254).
+            # Avoid `writelines`, which ignores flow control in some Python versions
+            # (CVE-2024-12254).
             for records in self._session.encrypt(data):
                 if not self._transport.is_closing():
                     self._transport.write(records)
 
     def writelines(self, parts: Iterable[Buffer]) -> None:
-        """As one piece: each would be a record of its own."""
+        """Join and send the parts, so that they do not each become a separate TLS record."""
         self.write(b"".join(parts))
 
     def pause_reading(self) -> None:
-        """Deliver nothing more, of what has been read either."""
+        """Stop delivering data to the connection, including data that was already received."""
         self._is_reading = False
         if self._state is _OPEN:
             self._transport.pause_reading()
 
     def resume_reading(self) -> None:
-        """Deliver again; not at once, for who calls is in the middle of something."""
+        """Resume delivering data in the next event loop iteration, to avoid reentrancy."""
         self._is_reading = True
         if self._state is _OPEN:
             asyncio.get_running_loop().call_soon(self._read_on)
 
     def close(self) -> None:
-        """Close when all that was written is sent."""
+        """Close the socket after all buffered data has been sent."""
         if self._state is _OPEN:
             self._session.close()
             self._send_records()
@@ -193,30 +197,32 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._transport.close()
 
     def abort(self) -> None:
-        """Close now."""
+        """Close the socket immediately and discard any buffered data."""
         self._end()
         self._transport.abort()
 
     def is_closing(self) -> bool:
-        """Whether nothing more will be sent."""
+        """Return whether the transport is closed or closing."""
         return self._state is _State.ENDED or self._transport.is_closing()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """As a loop's transport with TLS: "sslcontext" is what keeps sendfile off the socket."""
+        """Return transport information like asyncio's TLS transport. "sslcontext" disables
+        sendfile.
+        """
         if name == "sslcontext":
             return self._factory.contexts.server
         return self._transport.get_extra_info(name, default)
 
-    # --- between the two
+    # --- moving data between the socket and the connection
 
     def _read_on(self) -> None:
-        """The socket is read again only when OpenSSL has nothing left: its end comes last."""
+        """Deliver the buffered data and then resume reading, so that EOF is seen after all data."""
         self._deliver()
         if not self.is_closing() and (self._is_reading or self._state is not _OPEN):
             self._transport.resume_reading()
 
     def _deliver(self) -> None:
-        """Decrypt into the connection's buffers, for as long as it reads."""
+        """Decrypt the received data into the connection's buffers, until the connection pauses."""
         connection, session, has_more = self.connection, self._session, True
         while has_more and self._is_reading and self._state is _OPEN:
             if session.peer_is_through:
@@ -238,5 +244,6 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def _end(self) -> None:
         self._state = _State.ENDED
-        self._session = TlsSession()  # OpenSSL's memory goes now, not with the garbage
+        # Free OpenSSL's memory now, without waiting for the garbage collector.
+        self._session = TlsSession()
         self._handshakes.remove(self)

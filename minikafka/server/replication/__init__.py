@@ -1,8 +1,9 @@
-"""The partitions of a broker: as leader and as follower, and the requests that wait for them.
+"""A broker's partition replicas: reading, appending, replication, and delayed requests.
 
-`replica_manager` has the partitions and their roles; `partition` is one of them, with its high
-watermark and ISR. Batches are written by `appending` and read by `reading`. Requests that wait are
-`delayed_fetch` and `delayed_produce`, kept in `purgatory`.
+`replica_manager` holds the partitions and applies their leader or follower roles. `partition` is a
+single replica with its high watermark and ISR. `appending` writes batches and `reading` reads them.
+`delayed_fetch` and `delayed_produce` are requests that wait in the `purgatory`.
 
-`follower` and `leader` are the two sides of replication; `storage` manages the logs.
+The subpackages `follower` and `leader` implement the two sides of replication, `storage` manages
+the logs, and `share` holds the per-partition state of share groups.
 """

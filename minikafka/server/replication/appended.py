@@ -1,15 +1,15 @@
-"""The result of an append (Kafka: LogAppendInfo)."""
+"""The result of appending a batch to a partition (Kafka: LogAppendInfo)."""
 
 from dataclasses import dataclass
 
 
 @dataclass(slots=True)
 class Appended:
-    """Where an append ended up.
+    """The offsets and timestamp of an appended batch.
 
-    `log_append_time` is -1 unless the topic stamps records itself or the batch was a duplicate
-    (then the first copy's timestamp, as Kafka answers). `required_offset` is the high watermark
-    that acks=all waits for.
+    `log_append_time` is -1 unless the topic uses LogAppendTime or the batch was a duplicate. For a
+    duplicate, it is the original batch's timestamp, as in Kafka. `required_offset` is the high
+    watermark that a request with acks=all waits for.
     """
 
     base_offset: int

@@ -1,7 +1,7 @@
-"""Appends batches to partitions, after the checks that Kafka makes, in Kafka's order.
+"""Appends batches to partitions on the leader, after the same checks as Kafka in the same order.
 
-`RecordAppender.append` alone decides whether a client's batch may be written.
-`append_own_batch` takes those that a broker makes: of coordinators, and transaction markers.
+`RecordAppender.append` handles all batches from clients. `append_own_batch` handles the batches
+that the broker creates itself, such as coordinator records and transaction markers.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from minikafka.server.replication.requested_partition import RequestedPartition
 
 ADMIN_CLIENT: Final = "__admin_client"
-"""The one client id that may write to internal topics."""
+"""The only client id that is allowed to produce to internal topics."""
 _ACKS_ALL: Final = -1
 _VALID_ACKS: Final = (-1, 1, 0)
 
 
 class RecordAppender:
-    """Appends batches to the partitions that this broker leads, and wakes who waits for them."""
+    """Appends batches to the partitions that this broker leads, and wakes the waiting requests."""
 
     __slots__ = ("_image", "_purgatory", "_replicas", "_wall_clock")
 
@@ -57,12 +57,19 @@ class RecordAppender:
         client_id: str | None = None,
         verified: VerificationState | None = None,
     ) -> Appended:
-        """Check and append the one batch in `records`, which is changed in place.
+        """Validate and append the single batch in `records`, which is modified in place.
 
-        `verified` is what `transaction_verification` says of a transactional one.
-        Raises KafkaError: 3, 100 unknown, 2, 10, 18, 32, 76, 87 for the batch, 21 acks, 17 internal
-        topic, 6 not the leader, 48 transactions, 19 below the minimum ISR, 45, 47 for the sequence,
-        56 storage. After any of them the log is as it was.
+        For a transactional batch, `verified` is the result of `transaction_verification`. On
+        failure, the log is unchanged and `KafkaError` is raised with one of these codes:
+
+        - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`.
+        - Invalid batch: `CORRUPT_MESSAGE`, `MESSAGE_TOO_LARGE`, `RECORD_LIST_TOO_LARGE`,
+          `INVALID_TIMESTAMP`, `UNSUPPORTED_COMPRESSION_TYPE`, `INVALID_RECORD`.
+        - Invalid request: `INVALID_REQUIRED_ACKS`, or `INVALID_TOPIC_EXCEPTION` for internal
+          topics.
+        - Partition state: `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS`, `KAFKA_STORAGE_ERROR`.
+        - Producer state: `INVALID_TXN_STATE`, `OUT_OF_ORDER_SEQUENCE_NUMBER`,
+          `INVALID_PRODUCER_EPOCH`.
         """
         partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
         topic = self._topic_name(requested, api_version) if partition is None else partition.topic
@@ -83,7 +90,11 @@ class RecordAppender:
     def append_own_batch(
         self, partition: Partition, batch: memoryview, header: BatchHeader, wall_ms: int
     ) -> Appended:
-        """Append with acks=all what this broker has made. Raises KafkaError 6, 19, 47, 56."""
+        """Append a batch that this broker has created, with acks=all.
+
+        Raises `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS`, `INVALID_PRODUCER_EPOCH` or
+        `KAFKA_STORAGE_ERROR`.
+        """
         if not partition.is_leader:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if header.producer_id >= 0:
@@ -100,7 +111,11 @@ class RecordAppender:
         verified: VerificationState | None = None,
         is_clients: bool = True,
     ) -> Appended:
-        """Append a checked batch, and wake who waits for it. Raises KafkaError 19, 45-48, 56."""
+        """Append a validated batch, update the traffic metrics, and wake the waiting requests.
+
+        Raises `NOT_ENOUGH_REPLICAS`, `KAFKA_STORAGE_ERROR`, or an error of the producer state
+        checks.
+        """
         if header.attributes & TRANSACTIONAL_BIT and is_clients:
             partition.log.producers.check_transaction(header, verified)
         try:
@@ -116,7 +131,10 @@ class RecordAppender:
         return appended
 
     def _topic_name(self, requested: RequestedPartition, api_version: int) -> str:
-        """Raises KafkaError 3, 100 for what is not in the metadata."""
+        """Look up the name of the requested topic in the cluster metadata.
+
+        Raises `UNKNOWN_TOPIC_ID` or `UNKNOWN_TOPIC_OR_PARTITION` if the partition does not exist.
+        """
         if api_version >= VERSION_OF_TOPIC_IDS:
             topic = self._image.topics_by_id.get(requested.topic_id)
             if topic is None:

@@ -1,8 +1,8 @@
-"""Delayed fetch: a fetch from its first read until there is enough to answer it.
+"""A Fetch request that may have to wait until enough data is available.
 
-It is answered at once when it finds `min.bytes`, or an error while reading, or that it must go to
-another broker; else it waits in the purgatory for a change of one of its partitions. Names that
-could not be resolved, or may not be read, wait beside the others.
+The broker responds immediately if the fetch finds `min.bytes` of data, hits a read error, or must
+be redirected. Otherwise, the fetch waits in the purgatory until one of its partitions changes.
+Unknown or unauthorized partitions do not end the wait, unless the fetch has no other partitions.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ UNRESOLVED = (
 
 
 class DelayedFetch:
-    """One fetch of some partitions.
+    """A Fetch request that reads its partitions and waits if there is not enough data.
 
-    `complete` is called once, with what was read of each partition or why it could not be, or with
-    the error of the whole request; never after `cancel`. With `is_incremental` it is told only of
-    partitions that have news.
+    `complete` is called once, unless the fetch is cancelled. It receives either a result or an
+    error for each partition, or one error for the whole request. If `is_incremental` is true,
+    partitions without changes are omitted.
     """
 
     __slots__ = (
@@ -66,7 +66,7 @@ class DelayedFetch:
         self._is_first_try = True
 
     def start(self) -> bool:
-        """Read, and complete if that is enough; else wait, and return true."""
+        """Complete the fetch now if possible, or else add it to the purgatory and return True."""
         partitions, params = self._partitions, self._params
         reads, size, is_enough = self._read()
         self._is_first_try = False
@@ -86,7 +86,7 @@ class DelayedFetch:
         return True
 
     def try_complete(self) -> None:
-        """A partition changed: complete if that made it enough."""
+        """Read again after a partition changed, and complete the fetch if there is enough data."""
         reads, size, is_enough = self._read()
         if is_enough:
             self.cancel()
@@ -95,17 +95,17 @@ class DelayedFetch:
             _release(reads)
 
     def expire(self) -> None:
-        """`max.wait.ms` is over."""
+        """Complete the fetch with the available data, because `max.wait.ms` has elapsed."""
         self.cancel()
         self._finish(self._read()[0])
 
     def fail(self, error: KafkaError) -> None:
-        """Trying again has failed: a fault of ours."""
+        """Complete the fetch with `error`, after an exception in `try_complete` or `expire`."""
         self.cancel()
         self._complete(error)
 
     def cancel(self) -> None:
-        """Wait no more."""
+        """Remove the fetch from the purgatory without completing it."""
         replica_id = self._params.replica_id
         self._purgatory.release(self)
         if replica_id != CONSUMER:
@@ -113,7 +113,7 @@ class DelayedFetch:
         self._partitions.end_wait(self)
 
     def _read(self) -> tuple[_Reads, int, bool]:
-        """What there is by now, how many bytes, and whether that is enough to answer."""
+        """Read the partitions. Return the results, their total size, and whether to respond now."""
         partitions, params, is_incremental = self._partitions, self._params, self._is_incremental
         reads: _Reads = []
         unresolved: _Reads = []
@@ -121,7 +121,7 @@ class DelayedFetch:
         is_enough = False
         for fetch in partitions.to_read(is_incremental):
             if size and size >= params.max_bytes and is_incremental and not self._is_first_try:
-                break  # The rest stays dirty and comes first in the next answer.
+                break  # The remaining partitions stay dirty and come first in the next response.
             known = fetch.partition
             try:
                 read = self._reader.read(fetch, params, size, self._is_first_try)
@@ -140,13 +140,14 @@ class DelayedFetch:
                 elif not is_incremental or partitions.has_news(fetch):
                     reads.append((fetch, None))
                 if size and read is None and not fetch.has_read_all:
-                    # Waiting does not help if its next batch finds no room in the response.
+                    # Waiting is pointless if this partition's next batch does not fit into the
+                    # response.
                     is_enough = is_enough or size + fetch.max_bytes > params.max_bytes
             if fetch.partition is not known:
                 partitions.watch(fetch)
         if unresolved:
             is_enough = is_enough or len(unresolved) == len(partitions.entries)
-            reads += unresolved  # last, as Kafka has them
+            reads += unresolved  # Kafka also lists these partitions last.
         return reads, size, is_enough or size >= params.min_bytes
 
     def _finish(self, reads: _Reads) -> None:
@@ -174,7 +175,7 @@ class DelayedFetch:
 
 
 def _release(reads: _Reads) -> None:
-    """Unpin the files of a try that is not sent."""
+    """Release the file regions of reads that will not be sent."""
     for _, read in reads:
         if isinstance(read, PartitionRead):
             read.release()

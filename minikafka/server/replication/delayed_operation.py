@@ -1,4 +1,4 @@
-"""What waits in the purgatory: a request, or what stands for several."""
+"""The interface of the requests that wait in the purgatory."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from minikafka.protocol.errors import KafkaError
 
 
 class DelayedOperation(Protocol):
-    """Something that is completed by a change of a partition, or by its deadline."""
+    """An operation that completes when a partition changes or when its timeout expires."""
 
     def try_complete(self) -> None:
-        """Something changed: answer, or go on waiting."""
+        """Complete the operation if its condition is now met, and otherwise keep waiting."""
         ...
 
     def expire(self) -> None:
-        """The deadline has come: answer with what there is."""
+        """Complete the operation with the results so far, because its timeout has expired."""
         ...
 
     def fail(self, error: KafkaError) -> None:
-        """One of the above has raised: answer that."""
+        """Complete the operation with `error`, after an exception in `try_complete` or `expire`."""
         ...

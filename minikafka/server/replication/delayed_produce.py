@@ -1,7 +1,7 @@
-"""Delayed produce: appended batches that are not acknowledged yet.
+"""A Produce request whose batches have been appended but cannot be acknowledged yet.
 
-With acks=all they wait for the high watermark, with `flush.messages` for an fsync. The records are
-in the log already, and later produces of the connection may pass.
+With acks=all, the request waits for the high watermark. With `flush.messages`, it waits for an
+fsync. Later Produce requests on the same connection can be processed in the meantime.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ Errors = dict["Partition", KafkaError]
 
 
 class DelayedProduce:
-    """One request's partitions, each until the high watermark or the fsync passes its offset.
+    """Waits until each partition of a Produce request is replicated or flushed far enough.
 
-    `complete` is called once, within `timeout_ms`, with the errors of the partitions that have one;
-    never after `cancel`.
+    `complete` is called once within `timeout_ms`, unless the operation is cancelled. It receives
+    the errors of the partitions that failed.
     """
 
     __slots__ = ("_acks", "_complete", "_errors", "_purgatory", "_required_offsets")
@@ -46,7 +46,7 @@ class DelayedProduce:
         purgatory.park(self, timeout_ms)
 
     def try_complete(self) -> None:
-        """An offset, the ISR or a leader moved: complete when no partition is left."""
+        """Check the remaining partitions, and complete the request if none is still waiting."""
         for partition, required_offset in list(self._required_offsets.items()):
             if not partition.is_leader:
                 self._errors[partition] = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -61,17 +61,17 @@ class DelayedProduce:
             self._complete(self._errors)
 
     def expire(self) -> None:
-        """The timeout is over: the records are in the log and may still be committed."""
+        """Fail with `REQUEST_TIMED_OUT`. The records are in the log and may still be committed."""
         self.fail(KafkaError(ErrorCode.REQUEST_TIMED_OUT))
 
     def fail(self, error: KafkaError) -> None:
-        """Give up, with `error` for every partition that is left."""
+        """Complete the request, with `error` for each partition that is still waiting."""
         self.cancel()
         self._errors.update(dict.fromkeys(self._required_offsets, error))
         self._complete(self._errors)
 
     def cancel(self) -> None:
-        """Nobody waits for the answer any more."""
+        """Remove the request from the purgatory without completing it."""
         for partition in self._required_offsets:
             partition.waiting_produces.pop(self, None)
         self._purgatory.release(self)

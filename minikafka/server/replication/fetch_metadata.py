@@ -1,12 +1,12 @@
-"""Ids and epochs of fetch sessions (KIP-227), for both sides (Kafka: FetchMetadata)."""
+"""Fetch session ids and epochs (KIP-227), for both fetchers and brokers (Kafka: FetchMetadata)."""
 
 NO_SESSION = 0
 INITIAL_EPOCH = 0
-"""Of a request that names every partition and asks for a new session."""
+"""The session epoch of a full fetch request that asks for a new session."""
 FINAL_EPOCH = -1
-"""Of a request that wants no session."""
+"""The session epoch of a fetch request that closes its session or does not use one."""
 
 
 def next_epoch(epoch: int) -> int:
-    """The epoch that the next request must carry."""
+    """Return the session epoch that follows `epoch`, wrapping around to 1."""
     return 1 if epoch == 2**31 - 1 else epoch + 1

@@ -1,4 +1,4 @@
-"""Fetch sessions (KIP-227): a fetcher names its partitions once, then only what changes."""
+"""Incremental fetch sessions (KIP-227), in which a client sends only the changed partitions."""
 
 from __future__ import annotations
 
@@ -27,14 +27,15 @@ if TYPE_CHECKING:
     from minikafka.server.replication.reading import FetchParams
     from minikafka.server.security.authorizer.caller import Caller
 
-# A session nobody used for this long makes room for another, as in Kafka.
+# As in Kafka, a session that has been idle for this long can be evicted for a new one.
 IDLE_EVICTION_MS = 120_000
 
 
 class FetchSession(FetchedPartitions):
-    """Partitions that are known from one request to the next, and watched all the time.
+    """A fetch session, which remembers and watches a client's partitions between requests.
 
-    With an authorizer it has an `owner`: the caller with whose rights they were looked up.
+    If an authorizer is configured, `owner` is the caller whose ACLs were checked for the
+    partitions.
     """
 
     __slots__ = (
@@ -58,17 +59,17 @@ class FetchSession(FetchedPartitions):
         self.last_used_ms = now_ms
 
     def end_wait(self, waiting: DelayedOperation) -> None:
-        """A fetch waits no more; the next one may have taken its place already."""
+        """Forget a fetch that has stopped waiting, unless a newer fetch has already replaced it."""
         if self.waiting is waiting:
             self.waiting = None
 
     @property
     def privileged(self) -> bool:
-        """A follower's session is worth more than a consumer's."""
+        """Whether the session belongs to a follower, which may evict a consumer's session."""
         return self.replica_id != CONSUMER
 
     def changed(self, fetch: PartitionFetch) -> None:
-        """The state of the partition has moved; until then a replica had all there was."""
+        """Mark a partition as dirty. A follower counts as caught up until this change happened."""
         if self.replica_id != CONSUMER and fetch.key not in self.dirty:
             partition = fetch.partition
             follower = None if partition is None else partition.followers.get(self.replica_id)
@@ -77,21 +78,21 @@ class FetchSession(FetchedPartitions):
         self.dirty[fetch.key] = fetch
 
     def update_broker_epoch(self, broker_epoch: int) -> None:
-        """A replica tells its broker epoch; with a new one all that it has must be told anew."""
+        """Record the follower's broker epoch. If it has changed, mark all partitions as dirty."""
         if broker_epoch != self.broker_epoch:
             self.broker_epoch = broker_epoch
             self.dirty.update(self.entries)
 
 
 class FetchSessionCache:
-    """The sessions of one broker, at most `max.incremental.fetch.session.cache.slots`."""
+    """A broker's fetch sessions, limited by `max.incremental.fetch.session.cache.slots`."""
 
     __slots__ = ("_by_id", "_random", "_slots")
 
     def __init__(self, slots: int, random_source: Random) -> None:
         self._slots = slots
         self._random = random_source
-        self._by_id: dict[int, FetchSession] = {}  # least recently used first
+        self._by_id: dict[int, FetchSession] = {}  # The least recently used session comes first.
 
     def __len__(self) -> int:
         return len(self._by_id)
@@ -100,12 +101,15 @@ class FetchSessionCache:
         return iter(self._by_id.values())
 
     def get(self, session_id: int) -> FetchSession | None:
-        """A session, as it is."""
+        """Return the session with this id, or None. This does not count as using the session."""
         return self._by_id.get(session_id)
 
     def guard(self, request: FetchRequest, caller: Caller, replica_id: int) -> None:
-        """With an authorizer, before `partitions_of`: another's session is as good as unknown, and
-        a change of the ACLs counts for all partitions of one's own.
+        """Check that the caller owns the request's session. Call this before `partitions_of`.
+
+        A session that belongs to another client is treated as unknown. If the ACLs have changed,
+        all partitions of the session are authorized again. This check is needed only with an
+        authorizer.
         """
         session = self._by_id.get(request.session_id)
         if session is None or (owner := session.owner) is None:
@@ -120,7 +124,10 @@ class FetchSessionCache:
     def partitions_of(
         self, request: FetchRequest, params: FetchParams, by_id: bool, now_ms: int
     ) -> tuple[FetchedPartitions, bool]:
-        """What a request reads, and whether it is incremental. Raises KafkaError as `use`."""
+        """Return the partitions that a request reads, and whether the request is incremental.
+
+        Raises the same errors as `use`.
+        """
         session_id, epoch, replica_id = request.session_id, request.session_epoch, params.replica_id
         if epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
             session = self.use(session_id, epoch, uses_topic_ids=by_id, now_ms=now_ms)
@@ -129,7 +136,7 @@ class FetchSessionCache:
             for topic in request.forgotten_topics_data:
                 for index in topic.partitions:
                     session.forget(key_of(topic.topic, topic.topic_id, index))
-            if session.entries:  # else what the request names is fetched without a session
+            if session.entries:  # If the session is empty, fall back to a fetch without a session.
                 return session, True
         self.remove(session_id)
         created = None
@@ -144,7 +151,7 @@ class FetchSessionCache:
     def create(
         self, *, replica_id: int = CONSUMER, uses_topic_ids: bool, now_ms: int
     ) -> FetchSession | None:
-        """A new session, or None when there is no slot: the fetcher goes on without one."""
+        """Create a session. Return None if the cache is full, so the client fetches without one."""
         privileged = replica_id != CONSUMER
         if len(self._by_id) >= self._slots and not self._make_room(privileged, now_ms):
             return None
@@ -160,9 +167,10 @@ class FetchSessionCache:
     def use(
         self, session_id: int, epoch: int, *, uses_topic_ids: bool, now_ms: int
     ) -> FetchSession:
-        """The session of an incremental fetch, its epoch advanced.
+        """Return the session of an incremental fetch, and advance the session's epoch.
 
-        Raises `KafkaError` 70 (unknown), 71 (not the next epoch), 106 (names and ids mixed).
+        Raises `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH`, or
+        `FETCH_SESSION_TOPIC_ID_ERROR` if the client switches between topic names and ids.
         """
         session = self._by_id.get(session_id)
         if session is None:
@@ -177,7 +185,7 @@ class FetchSessionCache:
         return session
 
     def remove(self, session_id: int) -> None:
-        """End a session; an unknown id is no error."""
+        """Close and remove a session. Unknown ids are ignored."""
         session = self._by_id.pop(session_id, None)
         if session is not None:
             session.close()

@@ -1,8 +1,8 @@
-"""The partitions that a fetcher reads, and which of them may have something new for it.
+"""Tracks the partitions that a client fetches, and which of them may have new data.
 
-A partition is *dirty* when a request has added or changed it, or when its own state has changed,
-until a read finds nothing beyond what was sent. So a fetch of ten thousand quiet partitions reads
-none of them.
+A partition becomes dirty when a request adds or updates it, or when the partition's state changes.
+It stays dirty until a read finds nothing new. An incremental fetch reads only the dirty partitions,
+so ten thousand idle partitions cost nothing.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from minikafka.server.replication.delayed_operation import DelayedOperation
 
 CONSUMER: Final = -1
-"""The replica id in a consumer's requests."""
+"""The replica id that consumers send in fetch requests."""
 
 
 class PartitionFetch(RequestedPartition):
-    """One partition of a fetch: what the fetcher wants, and what was sent to it last.
+    """The requested position in one fetched partition, and the offsets last sent to the client.
 
-    `has_read_all`: the last read found it at the end of what it may read. `log_start_offset` is
-    a replica's own.
+    `has_read_all` is true if the last read found no more data for this client. `log_start_offset`
+    is the follower's own log start offset.
     """
 
     __slots__ = (
@@ -50,7 +50,7 @@ class PartitionFetch(RequestedPartition):
         self.update(wanted)
 
     def update(self, wanted: FetchPartition) -> None:
-        """Take over the position that a request names; any negative leader epoch is none."""
+        """Copy the fetch position from a request. A negative leader epoch counts as absent."""
         epoch = wanted.current_leader_epoch
         self.current_leader_epoch = epoch if epoch >= 0 else NO_EPOCH
         self.fetch_offset = wanted.fetch_offset
@@ -60,15 +60,18 @@ class PartitionFetch(RequestedPartition):
 
 
 def key_of(topic: str, topic_id: UUID, index: int) -> Hashable:
-    """What names a partition in requests: by name, or by an id as a number, which hashes fast."""
+    """Return a dict key for a partition, based on the topic id if present and otherwise the name.
+
+    The id is converted to an int, which hashes faster than a UUID.
+    """
     return (topic_id.int or topic, index)
 
 
 class FetchedPartitions:
-    """The partitions of one fetch without a session, or of a session.
+    """The partitions of a single fetch request or of a fetch session.
 
-    Without a session they are only watched while the fetch waits (`is_watching`). `replica_id` is
-    -1 for a consumer.
+    Without a session, the partitions are watched only while the fetch is waiting (`is_watching`).
+    `replica_id` is -1 for a consumer.
     """
 
     __slots__ = ("dirty", "entries", "is_watching", "replica_id", "session_id", "waiting")
@@ -79,11 +82,13 @@ class FetchedPartitions:
         self.entries: dict[Hashable, PartitionFetch] = {}
         self.dirty: dict[Hashable, PartitionFetch] = {}
         self.is_watching = False
-        # The fetch that waits for a change, if there is one.
+        # This is the fetch that is waiting for one of the partitions to change, if any.
         self.waiting: DelayedOperation | None = None
 
     def update(self, topics: list[FetchTopic]) -> None:
-        """Take in a request's partitions, or their new positions; the last mention counts."""
+        """Add or update the partitions of a request. If a partition is repeated, the last entry
+        wins.
+        """
         for topic in topics:
             for wanted in topic.partitions:
                 key = key_of(topic.topic, topic.topic_id, wanted.partition)
@@ -93,12 +98,12 @@ class FetchedPartitions:
                 else:
                     fetch.update(wanted)
                 if self.replica_id != CONSUMER:
-                    # It may have truncated its log, and ignored the high watermark sent with that.
+                    # The follower may have truncated its log and ignored the last high watermark.
                     fetch.sent_high_watermark = -1
                 self.dirty[key] = fetch
 
     def to_read(self, is_incremental: bool) -> list[PartitionFetch]:
-        """The partitions that a fetch has to look at, in that order."""
+        """Return the partitions that the next fetch must read, in the order of reading."""
         return list((self.dirty if is_incremental else self.entries).values())
 
     def forget(self, key: Hashable) -> None:
@@ -110,7 +115,7 @@ class FetchedPartitions:
             fetch.partition = None
 
     def resolve_again(self) -> None:
-        """Have the next read look every partition up anew."""
+        """Clear the cached replicas, so that the next read looks up and authorizes them again."""
         for fetch in self.entries.values():
             if fetch.partition is not None:
                 self._watchers(fetch.partition).pop(self, None)
@@ -121,24 +126,26 @@ class FetchedPartitions:
         return partition.watchers if self.replica_id == CONSUMER else partition.replica_watchers
 
     def watch(self, fetch: PartitionFetch) -> None:
-        """Be told of every change of this partition, if any are watched now."""
+        """Subscribe to changes of one partition, if the partitions are currently being watched."""
         if self.is_watching and fetch.partition is not None:
             self._watchers(fetch.partition)[self] = fetch
 
     def watch_all(self) -> None:
-        """Be told of every change until `close`."""
+        """Subscribe to changes of all partitions until `close` is called."""
         self.is_watching = True
         for fetch in self.entries.values():
             self.watch(fetch)
 
     def changed(self, fetch: PartitionFetch) -> None:
-        """The state of the partition has moved."""
+        """Mark a partition as dirty because its state has changed."""
         self.dirty[fetch.key] = fetch
 
     def has_news(self, fetch: PartitionFetch) -> bool:
-        """Whether the offsets of a partition without new records have moved since they were sent.
+        """Return whether the high watermark or log start offset has changed since the last
+        response.
 
-        If not, and it has been read to its end, it is clean.
+        If neither has changed and the client has read all records, the partition is no longer
+        dirty.
         """
         partition = fetch.partition
         if (
@@ -152,13 +159,13 @@ class FetchedPartitions:
         return False
 
     def take_back(self, fetch: PartitionFetch) -> None:
-        """What was read of the partition is not sent after all."""
+        """Mark a partition as dirty again, because the data read from it was not sent."""
         fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
         if fetch.key in self.entries:
             self.dirty[fetch.key] = fetch
 
     def move_to_end(self, fetch: PartitionFetch) -> None:
-        """A partition had records: the others come before it next time."""
+        """Move a partition that returned records to the end, so that the others are read first."""
         key = fetch.key
         if len(self.entries) > 1 and key in self.entries:
             self.entries[key] = self.entries.pop(key)
@@ -166,12 +173,12 @@ class FetchedPartitions:
                 self.dirty[key] = self.dirty.pop(key)
 
     def end_wait(self, waiting: DelayedOperation) -> None:
-        """A fetch waits no more: without a session that is the end of its partitions."""
+        """Forget a fetch that has stopped waiting, and stop watching its partitions."""
         self.waiting = None
         self.close()
 
     def close(self) -> None:
-        """Watch no partition any more."""
+        """Stop watching all partitions."""
         self.is_watching = False
         for fetch in self.entries.values():
             if fetch.partition is not None:

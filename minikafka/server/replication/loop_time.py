@@ -1,8 +1,8 @@
-"""The clock by which replication measures lag and pauses."""
+"""The clock that replication uses to measure follower lag and backoff times."""
 
 import asyncio
 
 
 def loop_time_ms() -> int:
-    """Milliseconds on the running loop's clock, which never goes back."""
+    """Return the running event loop's monotonic time in milliseconds."""
     return int(asyncio.get_running_loop().time() * 1000)

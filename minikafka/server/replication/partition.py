@@ -1,15 +1,17 @@
-"""One partition as its broker sees it: who leads, what is committed, what may be read.
+"""A broker's replica of one partition, with its role, ISR and high watermark.
 
-The *log end offset* is where the next record goes. The *high watermark* is the first offset that is
-not yet on every replica of the ISR: consumers read below it, and a produce with acks=all is
-answered when it has passed. The *last stable offset* is the first offset of the oldest open
-transaction, or the high watermark: read_committed consumers stop there.
+The *log end offset* is the offset of the next record. The *high watermark* is the first offset that
+is not yet on every in-sync replica. Consumers read below it, and a produce with acks=all is
+acknowledged when it passes the produced records. The *last stable offset* is the first offset of
+the oldest open transaction, or else the high watermark. Consumers with `read_committed` isolation
+stop there.
 
-The leader may only propose another ISR; the controller decides. While a proposal is on its way the
-high watermark waits for the *maximal ISR*, the members of either: whichever of the two the next
-leader comes from, it has what was committed.
+The leader can only propose an ISR change, and the controller decides. While a proposal is pending,
+the high watermark waits for the *maximal ISR*, the union of the current and the proposed ISR. The
+next leader therefore has all committed records, whichever set it is elected from.
 
-Nothing here does IO of its own or knows the time: the log is handed in by `replica_manager`.
+`replica_manager` opens the log and passes it in. `Partition.append` and `Partition.delete_records`
+write to that log and can raise `OSError`. Callers pass in the current time.
 """
 
 from __future__ import annotations
@@ -35,13 +37,14 @@ if TYPE_CHECKING:
 NO_LEADER = -1
 NO_EPOCH = -1
 NEVER_FLUSH = 2**63 - 1
-"""The default of `flush.messages`: the page cache is enough."""
+"""The default of `flush.messages`, which means that appends never force an fsync."""
 
 
 class Partition:
-    """State of one replica of this broker; changed by metadata, by appends and by fetches.
+    """The state of one replica on this broker. Metadata changes, appends and fetches update it.
 
-    `isr` is what the controller decided, `pending_isr` what this leader has proposed to it.
+    `isr` is the ISR that the controller has confirmed. `pending_isr` is the ISR that this leader
+    has proposed, if any.
     """
 
     __slots__ = (
@@ -98,25 +101,26 @@ class Partition:
         self.replicas: tuple[int, ...] = ()
         self.isr: frozenset[int] = frozenset()
         self.pending_isr: frozenset[int] | None = None
-        # Of a leader: its followers, those among them that may soon join the ISR, and those for
-        # which the high watermark waits.
+        # On the leader, these are all followers, the followers that are about to join the ISR, and
+        # the followers that the high watermark waits for.
         self.followers: dict[int, Follower] = {}
         self.joining: frozenset[int] = frozenset()
         self.counted: tuple[Follower, ...] = ()
-        # Whether a broker may join the ISR, by its id and the broker epoch that it fetches with.
+        # Given a broker id and its broker epoch, this returns whether the broker may join the ISR.
         self.is_eligible: Callable[[int, int], bool] = lambda broker_id, broker_epoch: True
         self.high_watermark = log.log_start_offset
-        # Fetches that want to hear of changes: interest -> its entry for this partition. Those of
-        # consumers, and those of followers, whom only new data wakes.
+        # These map each subscribed fetch or session to its entry for this partition. Consumers are
+        # in `watchers`. Followers are in `replica_watchers`, and a high watermark change does not
+        # wake them.
         self.watchers: dict[Any, Any] = {}
         self.replica_watchers: dict[Any, Any] = {}
-        # Produces with acks=all that wait for the high watermark, in order of arrival.
+        # These Produce requests wait for the high watermark or a flush, in order of arrival.
         self.waiting_produces: dict[Any, None] = {}
-        # DeleteRecords that wait for followers.
+        # These DeleteRecords requests wait for the followers.
         self.waiting_deletions: dict[Any, None] = {}
-        # Up to here an fsync is due, and nobody who produced below it is answered before.
+        # Records below this offset must be flushed before they are acknowledged.
         self.flush_to = 0
-        # How the host is asked for one.
+        # The log flusher sets this callback, which schedules a flush of the partition.
         self.flush_soon: Callable[[Partition], None] = lambda partition: None
         self.traffic: TopicTraffic | None = None
         self.configure(log.settings)
@@ -125,7 +129,7 @@ class Partition:
         return f"<Partition {self.name} leader {self.leader}>"
 
     def configure(self, settings: TopicSettings) -> None:
-        """Take new topic settings; the next append is checked by them."""
+        """Apply new topic settings, starting with the next append."""
         self.log.settings = settings
         self.rules = _produce_rules(settings)
         self.effective_min_isr = min(settings.min_insync_replicas, len(self.replicas)) or 1
@@ -139,9 +143,10 @@ class Partition:
     # -- the role -----------------------------------------------------------------------------
 
     def apply(self, image: PartitionImage, now_ms: int = 0) -> None:
-        """Take the role that the metadata gives: leader of a new epoch, or follower.
+        """Become leader or follower, and adopt the replicas and ISR from the partition's metadata.
 
-        What the controller has answered already (`decided`) may come a second time, or older.
+        The metadata may repeat or predate an ISR change that `decided` has already applied. An
+        older partition epoch is ignored.
         """
         if image.partition_epoch < self.partition_epoch:
             return
@@ -161,20 +166,20 @@ class Partition:
         elif was_leader or is_new_epoch:
             self.followers, self.joining, self.counted = {}, frozenset(), ()
             self.pending_isr = None
-            # Epochs assigned to this replica in which it wrote nothing are not its log's.
+            # Drop the leader epochs in which this replica did not write any records.
             self.log.leader_epochs.truncate_from_end(self.log.log_end_offset)
 
     def _become_leader(self) -> None:
         log = self.log
         log.assign_leader_epoch(self.leader_epoch)
         self.epoch_start_offset = log.log_end_offset
-        # What followers have is unknown until they fetch in this epoch.
+        # The followers' offsets are unknown until they fetch in this epoch.
         self.followers = {}
         self.flush_to = 0
         self.flush_if_due()
 
     def _know_followers(self, now_ms: int) -> None:
-        """Keep state of the other replicas; members of the ISR have until now been in sync."""
+        """Create state for new followers and drop removed ones. ISR members start as caught up."""
         known = self.followers
         self.followers = {
             replica_id: known.get(replica_id)
@@ -186,7 +191,7 @@ class Partition:
         self.count_followers()
 
     def retire(self) -> None:
-        """The replica leaves this broker; whoever holds the object must look it up again."""
+        """Mark the replica as removed from this broker. Cached references become invalid."""
         self.retired = True
         self.is_leader = False
 
@@ -194,21 +199,23 @@ class Partition:
 
     @property
     def maximal_isr(self) -> frozenset[int]:
-        """The ISR with what is proposed to join it; who is proposed to leave is still in."""
+        """The union of the current ISR and the proposed ISR."""
         return self.isr if self.pending_isr is None else self.isr | self.pending_isr
 
     def propose(self, isr: frozenset[int]) -> None:
-        """Another ISR is on its way to the controller."""
+        """Record that the leader is proposing `isr` to the controller."""
         self.pending_isr = isr
         self.count_followers()
 
     def withdraw(self) -> None:
-        """The proposal has not been taken up, and never will be."""
+        """Drop the proposed ISR after the controller has definitely rejected it."""
         self.pending_isr = None
         self.count_followers()
 
     def decided(self, isr: frozenset[int], partition_epoch: int) -> bool:
-        """The controller's answer to a proposal; true if the high watermark moved."""
+        """Apply an ISR that the controller has accepted. Return whether the high watermark
+        advanced.
+        """
         self._take_isr(isr, partition_epoch)
         self.count_followers()
         return self.advance_high_watermark()
@@ -220,10 +227,11 @@ class Partition:
         self.isr = isr
 
     def count_followers(self) -> None:
-        """Work out for whom the high watermark waits: the maximal ISR, and who is about to join.
+        """Recompute the followers that the high watermark waits for.
 
-        (A follower that has caught up once could else never overtake a high watermark that runs
-        ahead of it.)
+        These are the members of the maximal ISR and the followers that are about to join it.
+        Without the latter, a follower might never reach a high watermark that keeps moving ahead of
+        it.
         """
         counted = self.maximal_isr | self.joining
         self.counted = tuple(f for f in self.followers.values() if f.replica_id in counted)
@@ -237,7 +245,7 @@ class Partition:
         broker_epoch: int = NO_EPOCH,
         log_start_offset: int = 0,
     ) -> bool:
-        """A replica has all below `fetch_offset`; true if that moved the high watermark."""
+        """Record a follower's fetch offset. Return whether the high watermark advanced."""
         follower = self.followers[replica_id]
         moved = fetch_offset != follower.log_end_offset
         follower.broker_epoch = broker_epoch
@@ -246,16 +254,20 @@ class Partition:
         return moved and self.advance_high_watermark()
 
     def check_epoch(self, current_leader_epoch: int) -> None:
-        """Raises `KafkaError` 74 (the client's epoch is old), 75 (it is newer); -1 is no epoch."""
+        """Check a client's leader epoch against the partition's. An epoch of -1 skips the check.
+
+        Raises `FENCED_LEADER_EPOCH` if the client's epoch is older, and `UNKNOWN_LEADER_EPOCH` if
+        it is newer.
+        """
         if current_leader_epoch != NO_EPOCH and current_leader_epoch != self.leader_epoch:
             if current_leader_epoch < self.leader_epoch:
                 raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
             raise KafkaError(ErrorCode.UNKNOWN_LEADER_EPOCH)
 
     def check_leader(self, current_leader_epoch: int = NO_EPOCH) -> None:
-        """Refuse what only the leader of the client's epoch may serve.
+        """Check that this replica is the leader in the client's epoch. -1 matches any epoch.
 
-        -1 stands for a client that knows none. Raises `KafkaError` 6 (not leader), 74, 75.
+        Raises `NOT_LEADER_OR_FOLLOWER`, `FENCED_LEADER_EPOCH` or `UNKNOWN_LEADER_EPOCH`.
         """
         self.check_epoch(current_leader_epoch)
         if not self.is_leader:
@@ -269,9 +281,11 @@ class Partition:
         wall_ms: int,
         is_clients: bool = True,
     ) -> Appended:
-        """Append a validated batch as the leader; only a client's has sequences to be checked.
+        """Write a validated batch to the log as the leader, unless the batch is a duplicate.
 
-        Raises `KafkaError`: 19 below the minimum ISR with acks=all, 45 and 47 for the sequence.
+        Sequence numbers are checked only for batches from clients. Raises `NOT_ENOUGH_REPLICAS` if
+        acks=all and the ISR is below its minimum size, the errors of `ProducerStates.check`, and
+        `OSError` if the write fails.
         """
         if acks == -1 and len(self.isr) < self.effective_min_isr:
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -286,29 +300,31 @@ class Partition:
         base_offset = log.append(batch, header, self.leader_epoch, wall_ms)
         if self.flushes:
             self.flush_if_due()
-        if not self.counted:  # Followers have less than this log: what they fetch moves it.
+        # With followers to wait for, only their fetches advance the high watermark.
+        if not self.counted:
             self.advance_high_watermark()
         append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
         return Appended(base_offset, append_time, log.log_start_offset, log.log_end_offset)
 
     def flush_if_due(self) -> None:
-        """Ask for an fsync if `flush.messages` records are without one."""
+        """Request a flush if at least `flush.messages` records are unflushed."""
         log = self.log
         if log.log_end_offset - log.recovery_point >= self.flush_messages:
             self.flush_to = log.log_end_offset
             self.flush_soon(self)
 
     def is_acknowledged(self, end_offset: int, acks: int) -> bool:
-        """Whether a produce up to `end_offset` may be answered: replicated, and flushed if due."""
+        """Return whether the records below `end_offset` are replicated and flushed as required."""
         if acks == -1 and self.high_watermark < end_offset:
             return False
         return end_offset > self.flush_to or end_offset <= self.log.recovery_point
 
     def advance_high_watermark(self) -> bool:
-        """Move a leader's high watermark to the smallest end of those counted; true if it moved.
+        """Raise the leader's high watermark to the lowest log end offset of the counted replicas.
 
-        With `flush.messages=1` this replica counts only with what no loss of power can take back.
-        Below the minimum ISR nothing is committed (KIP-966): who is elected next may lack it.
+        Return whether the high watermark advanced. With `flush.messages=1`, only the leader's
+        flushed records count. Nothing is committed while the ISR is below its minimum size, because
+        the next leader might lack those records (KIP-966).
         """
         if not self.is_leader or len(self.isr) < self.effective_min_isr:
             return False
@@ -323,7 +339,7 @@ class Partition:
         return True
 
     def follow_high_watermark(self, leaders: int) -> bool:
-        """A follower's: the leader's, as far as its own log goes; true if it moved."""
+        """Adopt the leader's high watermark, up to this log's end. Return whether it advanced."""
         reached = min(leaders, self.log.log_end_offset)
         if reached <= self.high_watermark:
             return False
@@ -331,13 +347,14 @@ class Partition:
         return True
 
     def last_stable_offset(self) -> int:
-        """Where a read_committed consumer stops."""
+        """Return the last stable offset, the limit for `read_committed` consumers."""
         return self.log.last_stable_offset(self.high_watermark)
 
     def delete_records(self, offset: int) -> int:
-        """Advance the log start offset to `offset` (-1: the high watermark); the low watermark.
+        """Advance the log start offset to `offset`, and return the resulting log start offset.
 
-        Raises `KafkaError` 1 beyond the high watermark.
+        An offset of -1 means the high watermark. Raises `OFFSET_OUT_OF_RANGE` for an offset beyond
+        the high watermark, and `NOT_LEADER_OR_FOLLOWER` on a follower.
         """
         self.check_leader()
         if offset == -1:
@@ -350,7 +367,7 @@ class Partition:
 
 
 def _produce_rules(settings: TopicSettings) -> ProduceRules:
-    """The settings of a topic that decide over a produced batch."""
+    """Extract the topic settings that are needed to validate produced batches."""
     return ProduceRules(
         max_message_bytes=settings.max_message_bytes,
         segment_bytes=settings.segment_bytes,

@@ -1,9 +1,10 @@
-"""Purgatory: requests that wait for a partition to change, or for their deadline.
+"""The purgatory holds requests that wait for a partition to change or for a timeout.
 
-A Fetch below its `min.bytes` and a Produce with acks=all wait here. Nothing polls: whoever changes
-a partition calls `appended`, `committed`, `deleted` or `changed`. The requests that watch it are
-then tried again, once in the next turn of the loop however many appends this turn brought. A
-request that fails is answered with the error and does not affect the others.
+Examples are a Fetch that has less than `min.bytes` and a Produce with acks=all. There is no
+polling. Code that changes a partition calls `appended`, `committed`, `deleted` or `changed`. The
+affected requests are then retried once in the next event loop iteration, however many changes
+occurred. If a request raises an exception, it is completed with an error and the others are not
+affected.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ logger = logging.getLogger("minikafka.replicas")
 
 
 class Purgatory:
-    """Parked requests of one broker: who to try again, and when their time is up."""
+    """Holds a broker's waiting requests, retries them after changes, and expires them."""
 
     __slots__ = ("_due", "_loop", "_timers")
 
@@ -34,32 +35,34 @@ class Purgatory:
         return len(self._timers)
 
     def park(self, operation: DelayedOperation, wait_ms: int) -> None:
-        """Keep `operation` until it is released; `expire` is called after `wait_ms`."""
-        # uvloop counts whole milliseconds and a timer below one runs at once.
+        """Hold `operation` until it is released, and call its `expire` method after `wait_ms`."""
+        # uvloop has millisecond resolution and runs a shorter timer immediately.
         seconds = max(wait_ms, 1) / 1000
         self._timers[operation] = self._loop.call_later(seconds, self._expire, operation)
 
     def release(self, operation: DelayedOperation) -> None:
-        """`operation` has been answered, or its connection is gone."""
+        """Remove an operation that has completed or whose connection has closed."""
         timer = self._timers.pop(operation, None)
         if timer is not None:
             timer.cancel()
 
     def expire_now(self, operation: DelayedOperation) -> None:
-        """Let `operation` expire at once."""
+        """Make a waiting operation expire as soon as possible."""
         timer = self._timers.get(operation)
         if timer is not None:
             timer.cancel()
             self.park(operation, 0)
 
     def changed(self, partition: Partition) -> None:
-        """Leadership or log start of `partition` moved: whoever waits for it must know."""
+        """Wake all requests that wait on a partition, after a leadership or log start change."""
         self.wake(partition.replica_watchers)
         self.deleted(partition)
         self.committed(partition)
 
     def appended(self, partition: Partition) -> None:
-        """`partition` has new records: for its followers, and for others if they count already."""
+        """Wake the followers after an append, and other requests if the records are already
+        committed.
+        """
         if partition.replica_watchers:
             self.wake(partition.replica_watchers)
         elif not partition.watchers and not partition.waiting_produces:
@@ -68,9 +71,9 @@ class Purgatory:
             self.committed(partition)
 
     def committed(self, partition: Partition) -> None:
-        """The high watermark or last stable offset moved.
+        """Wake consumers and producers after the high watermark or last stable offset has changed.
 
-        Followers learn of it with the next answer that they get anyway.
+        Followers are not woken. They receive the new high watermark in their next response.
         """
         for partitions, fetch in partition.replica_watchers.items():
             partitions.changed(fetch)
@@ -80,19 +83,19 @@ class Purgatory:
             self._try_soon(operation)
 
     def deleted(self, partition: Partition) -> None:
-        """A follower may have given up records, too."""
+        """Retry the DeleteRecords requests that are waiting for this partition's followers."""
         for operation in partition.waiting_deletions:
             self._try_soon(operation)
 
     def wake(self, watchers: Mapping[Any, Any]) -> None:
-        """Tell each watcher that its entry has `changed`, and try what it has `waiting`."""
+        """Notify each watcher that its partition has changed, and retry its waiting fetch."""
         for partitions, fetch in watchers.items():
             partitions.changed(fetch)
             if partitions.waiting is not None:
                 self._try_soon(partitions.waiting)
 
     def expire_all(self) -> None:
-        """The broker stops: answer everything that waits."""
+        """Expire all waiting requests, because the broker is shutting down."""
         for operation in list(self._timers):
             self._expire(operation)
 
@@ -103,13 +106,13 @@ class Purgatory:
 
     def _try(self) -> None:
         due, self._due = self._due, {}
-        # The last ones first: answers leave in the order of the requests, so those of one
-        # connection are all ready when the first one is, and leave with it in one write.
+        # Retry the newest requests first. Responses are sent in request order, so a connection's
+        # later responses are then ready when its first one completes, and all go out in one write.
         for operation in reversed(due):
             if operation in self._timers:
                 try:
                     operation.try_complete()
-                except Exception as error:  # noqa: BLE001 -- supervision: it owns its requests
+                except Exception as error:  # noqa: BLE001  # One failure must not affect the rest.
                     _fail(operation, error)
 
     def _expire(self, operation: DelayedOperation) -> None:
@@ -117,7 +120,7 @@ class Purgatory:
             self.release(operation)
             try:
                 operation.expire()
-            except Exception as error:  # noqa: BLE001 -- supervision: it owns its requests
+            except Exception as error:  # noqa: BLE001  # One failure must not affect the rest.
                 _fail(operation, error)
 
 

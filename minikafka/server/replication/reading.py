@@ -1,10 +1,10 @@
-"""Reads partitions for Fetch requests: who may read, from which offset, and up to which.
+"""Reads partitions for Fetch requests, and determines which offsets a client may read.
 
 A consumer reads below the high watermark, or below the last stable offset with `read_committed`
-(KIP-98): from the leader, or from a follower that the leader has named (KIP-392). A replica reads
-to the end of the log, and acknowledges everything below the offset that it asks for. A request that
-has the epoch of the reader's last record is told where the reader's log differs from this one
-(KIP-595).
+(KIP-98). It fetches from the leader, or from a follower that the leader has selected (KIP-392). A
+follower reads up to the log end, and its fetch offset acknowledges all earlier records. If a
+request includes the epoch of the client's last record, the response reports where the client's log
+diverges (KIP-595).
 """
 
 from __future__ import annotations
@@ -30,15 +30,18 @@ if TYPE_CHECKING:
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
 _AT_ONCE_BYTES: Final = 128 << 10
-"""Of one answer, no more is read while it is made: it stays in memory until it is sent."""
+"""The maximum number of bytes per response that are read into memory.
+
+Further records are sent as file regions.
+"""
 
 
 @dataclass(slots=True)
 class FetchParams:
-    """What a fetch says besides its partitions, and who sends it.
+    """The request-level parameters of a fetch, and the identity of its sender.
 
-    `max_bytes` is at most what this broker sends in one answer (`fetch.max.bytes`). `caller` is
-    None without an authorizer.
+    `max_bytes` is already capped by the broker's `fetch.max.bytes`. `caller` is None if no
+    authorizer is configured.
     """
 
     api_version: int
@@ -54,11 +57,12 @@ class FetchParams:
 
 @dataclass(slots=True)
 class PartitionRead:
-    """What was read of a partition; whoever receives it releases the region.
+    """The result of reading one partition. The caller must release its file region, if any.
 
-    There are no records when `is_elsewhere`: the fetcher has to go on at another offset, for its
-    log parts from this one in (epoch, end offset) `diverging`, or at the `preferred_replica`.
-    `aborted` are the transactions to leave out, None unless committed records are wanted.
+    If `is_elsewhere` is true, there are no records and the client must change its fetch. Either its
+    log diverges at the (epoch, end offset) in `diverging`, or it should fetch from
+    `preferred_replica`. `aborted` lists the aborted transactions for a `read_committed` fetch, and
+    is None otherwise.
     """
 
     records: bytes | FileRegion
@@ -72,13 +76,13 @@ class PartitionRead:
     preferred_replica: int = NO_PREFERENCE
 
     def release(self) -> None:
-        """Unpin the file: this read is not sent."""
+        """Release the file region of a read that will not be sent."""
         if isinstance(self.records, FileRegion):
             self.records.release()
 
 
 class PartitionReader:
-    """Reads the partitions of this broker, for consumers and for other replicas."""
+    """Reads this broker's partitions for consumers and followers."""
 
     __slots__ = ("_at_once_bytes", "_image", "_selects_replicas", "replicas")
 
@@ -93,11 +97,15 @@ class PartitionReader:
     def read(
         self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
     ) -> PartitionRead | None:
-        """Read a partition for an answer that has `answer_bytes` of others already; None when there
-        is nothing new.
+        """Read one partition for a response that already has `answer_bytes` of records.
 
-        Raises KafkaError: 1 offset, 3, 100, 103 unknown, 29 denied, 6 not the leader, 74, 75
-        epoch, 2, 56 storage.
+        Return None if there is nothing new. Raises `KafkaError` with one of these codes:
+
+        - Unknown partition: `UNKNOWN_TOPIC_OR_PARTITION`, `UNKNOWN_TOPIC_ID`,
+          `INCONSISTENT_TOPIC_ID`.
+        - Invalid request: `OFFSET_OUT_OF_RANGE`, `TOPIC_AUTHORIZATION_FAILED`.
+        - Leadership: `NOT_LEADER_OR_FOLLOWER`, `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`.
+        - Storage: `CORRUPT_MESSAGE`, `KAFKA_STORAGE_ERROR`.
         """
         partition = fetch.partition
         if partition is None or partition.retired:
@@ -124,10 +132,11 @@ class PartitionReader:
         return read
 
     def _resolve(self, fetch: PartitionFetch, params: FetchParams) -> Partition:
-        """Find the replica of a fetch, if it may be read.
+        """Look up the local replica for a fetched partition, and check that the caller may read it.
 
-        A fetch by id learns its topic's name once and keeps it, as in Kafka: when the topic is
-        deleted, its session hears of an unknown topic (3), or of another one of that name (103).
+        As in Kafka, a fetch by topic id remembers the topic's name. If the topic is deleted, the
+        session then gets `UNKNOWN_TOPIC_OR_PARTITION`, or `INCONSISTENT_TOPIC_ID` if the name has
+        been reused.
         """
         fetch.partition = None
         if params.api_version >= VERSION_OF_TOPIC_IDS:
@@ -152,7 +161,7 @@ class PartitionReader:
         answer_bytes: int,
         is_first_try: bool,
     ) -> PartitionRead | None:
-        """All that this leader has; where the replica's own log ends is taken note of."""
+        """Record a follower's progress, and read up to the leader's log end offset."""
         fetches, log = self.replicas.follower_fetches, partition.log
         offset, replica_id = fetch.fetch_offset, params.replica_id
         fetches.check_replica(
@@ -163,7 +172,7 @@ class PartitionReader:
             elsewhere = _diverging(partition, fetch)
             if elsewhere is not None:
                 return elsewhere
-        # A fetch that waits acknowledges nothing new, unless this leader has only begun to lead.
+        # A retried fetch acknowledges nothing new, unless this broker has just become the leader.
         is_new = is_first_try or partition.followers[replica_id].log_end_offset == UNKNOWN
         if is_new and log.log_start_offset <= offset <= bound:
             fetches.update_fetch_state(
@@ -182,7 +191,7 @@ class PartitionReader:
     def _nearer(
         self, partition: Partition, fetch: PartitionFetch, rack: str
     ) -> PartitionRead | None:
-        """That a consumer in `rack` should ask another replica (KIP-392), if there is a nearer."""
+        """Return a redirect to a follower in the consumer's `rack`, or None (KIP-392)."""
         if not rack or not self._selects_replicas or not partition.is_leader:
             return None
         rack_of = self.replicas.follower_fetches.rack_of
@@ -199,7 +208,10 @@ class PartitionReader:
         bound: int,
         answer_bytes: int,
     ) -> PartitionRead | None:
-        """The records below `bound`, as many as the limits allow and at least one whole batch."""
+        """Read the records below `bound` within the size limits.
+
+        The first batch of a response is returned even if it exceeds the limits.
+        """
         log, offset = partition.log, fetch.fetch_offset
         if offset == bound:
             fetch.has_read_all = True
@@ -233,9 +245,10 @@ class PartitionReader:
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:
-    """(epoch, end offset) where a fetcher's log parts from this one, or None (KIP-595).
+    """Return the (epoch, end offset) at which a client's log diverges, or None (KIP-595).
 
-    Raises KafkaError 1 for an epoch newer than any this log had, or an offset before its start.
+    Raises `OFFSET_OUT_OF_RANGE` if the epoch is newer than any in this log, or the offset is before
+    the log start.
     """
     if last_epoch < 0:
         return None
@@ -252,7 +265,7 @@ def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | N
 
 
 def without_records(partition: Partition, aborted: list[Any] | None = None) -> PartitionRead:
-    """What is told of a partition that has nothing new to read."""
+    """Return a read result that has the partition's current offsets but no records."""
     log, high_watermark = partition.log, partition.high_watermark
     last_stable_offset = log.last_stable_offset(high_watermark)
     return PartitionRead(b"", 0, high_watermark, last_stable_offset, log.log_start_offset, aborted)

@@ -1,12 +1,12 @@
-"""The partitions of this broker, and the role that it has in each.
+"""Manages the partition replicas on this broker and their leader or follower roles.
 
-Roles come from the metadata, never from requests: `load` takes them at the start, `publish` with
-every committed change. Logs wait their turn in `storage.creation_queue` and `deletion_queue`. What
-happens by age is in `storage.maintenance`.
+Roles come only from the cluster metadata. `load` applies them at startup, and `publish` applies
+each committed change. Logs are created and deleted gradually by `storage.creation_queue` and
+`storage.deletion_queue`. Periodic work is in `storage.maintenance`.
 
-An I/O error takes the log directory offline: its partitions are answered KAFKA_STORAGE_ERROR, the
-others go on (with one directory the owner ends the process, as Kafka does). A full disk does not:
-see `full_directories`.
+An I/O error takes a log directory offline. Its partitions then return `KAFKA_STORAGE_ERROR`, and
+the other directories keep working. If it was the only directory, the broker exits, as Kafka does. A
+full disk does not take a directory offline (see `storage.full_directories`).
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ OfflineReport = Callable[[LogDirectory, OSError], None]
 
 
 class ReplicaManager:
-    """Every partition of this broker by name and by id, and who works on them.
+    """Holds all replicas on this broker, and the components that replicate and store them.
 
-    `on_started` are told of every replica that begins to be served, `on_misplaced` of one that
-    may not be in the directory where the controller believes it.
+    The `on_started` callbacks run for each replica that the broker starts serving. `on_misplaced`
+    runs for a replica that may not be in the directory that the controller has recorded.
     """
 
     def __init__(
@@ -61,16 +61,16 @@ class ReplicaManager:
         random: Random,
         on_offline: OfflineReport,
     ) -> None:
-        """`directories` are those that could be opened; the others of `log.dirs` are offline."""
+        """Create the manager. Entries of `log.dirs` missing from `directories` count as offline."""
         self._node_id = settings.node_id
         self._image = image
         self._configs = TopicConfigs(settings, image)
         self._purgatory = purgatory
         self._on_offline = on_offline
         self._by_name: dict[tuple[str, int], Partition] = {}
-        self._by_id: dict[tuple[int, int], Partition] = {}  # as a number, an id hashes fast
-        # Replicas that the metadata put here and that are not served: their logs are still to be
-        # created, or found no room on their disk, or lie in a directory that is offline.
+        self._by_id: dict[tuple[int, int], Partition] = {}  # An int hashes faster than a UUID.
+        # These replicas are assigned to this broker but not served. Their logs have not been
+        # created yet, did not fit on the disk, or are in an offline directory.
         self._new = LogCreationQueue(wall_clock, self._start_replica)
         self._without_room: dict[tuple[str, int], None] = {}
         self._offline: dict[tuple[str, int], None] = {}
@@ -81,7 +81,7 @@ class ReplicaManager:
         )
         self._deleted = LogDeletionQueue(self.log_manager, self.directory_failed)
         self._full_directories = FullDirectories(self._room_again, self.directory_failed)
-        # For the partitions that this broker leads.
+        # These components handle the partitions that this broker leads.
         self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)
         self.follower_fetch_waits = FollowerFetchWaits(purgatory)
         self.follower_fetches = FollowerFetches(
@@ -92,7 +92,7 @@ class ReplicaManager:
             waits=self.follower_fetch_waits,
         )
         self.alter_log_dirs = ReplicaAlterLogDirsManager(self, settings, wall_clock, random)
-        # For those that it follows.
+        # This component handles the partitions that this broker follows.
         self.fetcher_manager = ReplicaFetcherManager(settings)
 
     # -- looking up ---------------------------------------------------------------------------
@@ -104,25 +104,34 @@ class ReplicaManager:
         return len(self._by_name)
 
     def find(self, topic: str, topic_id: UUID, index: int) -> Partition | None:
-        """The replica named by a request: by id where there is one (KIP-516), else by name."""
+        """Return a local replica by topic id if given (KIP-516), otherwise by name, or None."""
         number = topic_id.int
         return self._by_id.get((number, index)) if number else self._by_name.get((topic, index))
 
     def partition(self, topic: str, index: int) -> Partition:
-        """The replica of a partition by name; raises its `absence`."""
+        """Return the local replica of a partition. If there is none, raise the error from
+        `absence`.
+        """
         found = self._by_name.get((topic, index))
         if found is None:
             raise self.absence(topic, index)
         return found
 
     def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
-        """The replica, which must lead in the client's epoch; raises also 6, 74, 75."""
+        """Return the local replica of a partition, which must be the leader in the client's epoch.
+
+        Raises the errors of `absence` and `Partition.check_leader`.
+        """
         found = self.partition(topic, index)
         found.check_leader(current_leader_epoch)
         return found
 
     def absence(self, topic: str, index: int) -> KafkaError:
-        """Why a partition is not served here: 3 unknown, 56 offline, 6 it is elsewhere."""
+        """Return the error that explains why this broker does not serve a partition.
+
+        The code is `UNKNOWN_TOPIC_OR_PARTITION` if the partition does not exist,
+        `KAFKA_STORAGE_ERROR` if its log is unavailable, and `NOT_LEADER_OR_FOLLOWER` otherwise.
+        """
         if self._image.partition(topic, index) is None:
             return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         if (topic, index) in self._offline or (topic, index) in self._without_room:
@@ -130,21 +139,22 @@ class ReplicaManager:
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def in_directory(self, directory: LogDirectory) -> Iterator[Partition]:
-        """The partitions whose logs are in `directory`."""
+        """Iterate over the replicas whose logs are in `directory`."""
         return (partition for key, partition in self._by_name.items() if key in directory.logs)
 
     def compacted(self) -> list[Partition]:
-        """The partitions of compacted topics."""
+        """Return the local replicas of compacted topics."""
         return [self._by_name[key] for key in self._configs.compacted() if key in self._by_name]
 
     def high_watermarks(self, keys: Iterable[tuple[str, int]]) -> dict[tuple[str, int], int]:
-        """Of those (topic, index) that have a replica here."""
+        """Return the high watermark of each given (topic, index) that has a local replica."""
         find = self._by_name.get
         return {key: each.high_watermark for key in keys if (each := find(key)) is not None}
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Take what may change of the broker's settings while it runs: throttles, fetchers, how
-        long producers are remembered. Those of topics come with the metadata.
+        """Apply dynamic broker settings, such as throttles, fetcher counts and producer id expiry.
+
+        Topic settings are applied by `publish` instead.
         """
         self.follower_fetches.reconfigure(settings)
         self.fetcher_manager.reconfigure(settings)
@@ -156,10 +166,12 @@ class ReplicaManager:
     # -- following the metadata ---------------------------------------------------------------
 
     def load(self) -> None:
-        """Open the logs of every partition that the image puts here; at start, before listening.
+        """Open the logs of all partitions assigned to this broker. Call this before serving
+        requests.
 
-        Directories of partitions that are not this broker's are set aside as strays. Raises
-        LogDirectoryError for a folder that is none of Kafka's, OSError, CorruptLogError.
+        Directories of partitions that are not assigned to this broker are marked as stray. Raises
+        `LogDirectoryError` for an unexpected subdirectory, and `OSError` or `CorruptLogError` if a
+        log cannot be loaded.
         """
         self.log_manager.scan(self._image)
         for topic, index, partition in self._image.partitions():
@@ -167,7 +179,7 @@ class ReplicaManager:
                 self._start_replica(topic.name, index)
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Follow one committed change of the metadata."""
+        """Apply a committed metadata change to the replicas on this broker."""
         for name, topic in delta.deleted_topics.items():
             for index in topic.partitions:
                 self._delete_replica(name, topic.topic_id, index)
@@ -192,11 +204,12 @@ class ReplicaManager:
         self._new.run()
 
     def _start_replica(self, name: str, index: int) -> None:
-        """Open or create the log of a replica, and serve it in the role that it has."""
+        """Open or create a replica's log, and start serving the replica in its current role."""
         key, topic = (name, index), self._image.topics[name]
         image = topic.partitions[index]
         self._deleted.finish(key)
-        self._without_room.pop(key, None)  # a change of the metadata may come before there is room
+        # A metadata change can trigger this retry before the disk has space.
+        self._without_room.pop(key, None)
         logs = self.log_manager
         directory = logs.directory_of(*key) or logs.choose_directory(*key, image)
         if directory is None:
@@ -253,7 +266,7 @@ class ReplicaManager:
         self._deleted.waiting.setdefault(key, self._configs.of(topic))
 
     def _retire(self, partition: Partition) -> None:
-        """End the work on a partition, and wake whoever waits for it: it is not served any more."""
+        """Stop serving a partition, and wake the requests that are waiting on it."""
         partition.retire()
         self._role_changed(partition)
         self._purgatory.changed(partition)
@@ -263,14 +276,14 @@ class ReplicaManager:
     # -- moves between log directories --------------------------------------------------------
 
     def assigned_directory(self, topic: str, index: int) -> UUID | None:
-        """Where the metadata have this broker's replica; None if they do not say."""
+        """Return the id of the directory that the metadata assigns to this replica, or None."""
         partition = self._image.partition(topic, index)
         return None if partition is None else partition.directory_of(self._node_id)
 
     def log_replaced(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory
     ) -> None:
-        """Serve a replica from its copy in another directory; the log before may go."""
+        """Switch a replica to its copy in another directory, and delete the old log."""
         log.on_flush_due = partition.log.on_flush_due
         if partition.is_leader:
             log.assign_leader_epoch(partition.leader_epoch)
@@ -286,16 +299,16 @@ class ReplicaManager:
             assert before is not None, "it was served from there"
             self.directory_failed(before, error)
 
-    # -- failure and end ----------------------------------------------------------------------
+    # -- failures and shutdown ----------------------------------------------------------------
 
     def storage_failed(self, partition: Partition, error: OSError) -> None:
-        """A read or write of this partition's log failed."""
+        """Handle a failed read or write of a partition's log. See `directory_failed`."""
         directory = self.log_manager.directory_of(partition.topic, partition.index)
         if directory is not None:
             self.directory_failed(directory, error)
 
     def directory_failed(self, directory: LogDirectory, error: OSError) -> None:
-        """Take a directory offline with every partition in it, unless it is merely full."""
+        """Take a log directory and its partitions offline, unless `error` is temporary."""
         if directory not in self.log_manager.online_directories:
             return
         if is_shortage(error):
@@ -314,13 +327,15 @@ class ReplicaManager:
         self._on_offline(directory, error)
 
     def _room_again(self) -> None:
-        """Try again to open or create the logs for which there was no room."""
+        """Retry opening or creating the logs that failed for lack of disk space or descriptors."""
         self._new.waiting.update(self._without_room)
         self._without_room.clear()
         self._new.run()
 
     async def close(self, broker_epoch: int) -> None:
-        """Close every log cleanly, then write the marker that says so, directory by directory."""
+        """Close the logs of each directory cleanly, and write the directory's clean shutdown
+        marker.
+        """
         self._new.waiting.clear()
         self._deleted.finish_all()
         self._full_directories.close()

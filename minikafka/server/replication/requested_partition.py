@@ -1,4 +1,4 @@
-"""A partition as requests name it: by topic name, or by topic id (KIP-516), and an index."""
+"""A partition as identified in a request: a topic name or topic id (KIP-516), and an index."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ if TYPE_CHECKING:
 
 
 class RequestedPartition:
-    """What a request names, and the replica of this broker that was found for it last.
+    """A partition named in a request, with the cached local replica in `partition`.
 
-    `partition` may have been retired since: then it must be looked up again.
+    If the cached replica has been retired, it must be looked up again.
     """
 
     __slots__ = ("index", "partition", "topic", "topic_id")

@@ -1,13 +1,13 @@
-"""Replication throttles (KIP-73): how fast replicas that are being moved may be copied.
+"""Replication throttles, which limit the bandwidth used to copy reassigned replicas (KIP-73).
 
-A reassignment copies whole logs, and would leave clients little of network and disk. So
-administrators list the replicas that move (`leader.` and `follower.replication.throttled.replicas`
-of their topics) and bound what a broker sends to such replicas and what it fetches for them
-(`leader.` and `follower.replication.throttled.rate` of brokers).
+A reassignment copies whole logs and could starve clients of network and disk bandwidth.
+Administrators list the moving replicas in the topic settings
+`{leader,follower}.replication.throttled.replicas`. They limit the rates with the broker settings
+`{leader,follower}.replication.throttled.rate`.
 
-A quota counts the bytes that are copied for the replicas listed. While its rate is exceeded, those
-that are not in sync are left out of fetches; no throttle takes a replica out of the ISR. The rate
-holds on average: one fetch may bring more at once.
+A quota counts the bytes copied for the listed replicas. While the rate is exceeded, listed replicas
+that are not in sync are left out of fetches. Throttling never removes a replica from the ISR. The
+limit applies on average, and a single fetch may exceed it.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ UNLIMITED = 2**63 - 1
 
 
 def lists_replica(listed: tuple[str, ...], partition: int, broker_id: int) -> bool:
-    """Whether the replica is among those that a topic's setting lists."""
+    """Return whether a `*.replication.throttled.replicas` setting includes the given replica."""
     return bool(listed) and ("*" in listed or f"{partition}:{broker_id}" in listed)
 
 
 class ReplicationQuota:
-    """What one broker may send, or fetch, for throttled replicas: `limit` bytes a second.
+    """Limits a broker's throttled replication traffic in one direction to `limit` bytes per second.
 
     The rate is measured over the last `sample_count` samples of `sample_ms` each, including the
-    present one, and over the time of one sample at least.
+    current sample. The measured period is always at least one sample long.
     """
 
     __slots__ = ("_sample_ms", "_samples", "_total", "_window_ms", "limit")
@@ -35,12 +35,12 @@ class ReplicationQuota:
         self.limit = UNLIMITED
         self._sample_ms = sample_ms
         self._window_ms = sample_count * sample_ms
-        # (begin, bytes), the oldest first.
+        # Each sample is (start time, bytes), and the oldest comes first.
         self._samples: deque[tuple[int, int]] = deque()
         self._total = 0
 
     def record(self, size: int, now_ms: int) -> None:
-        """So many bytes have been copied."""
+        """Count `size` bytes of replication traffic against the quota."""
         self._forget(now_ms)
         samples = self._samples
         begin_ms, held = samples.pop() if samples else (now_ms, 0)
@@ -51,21 +51,21 @@ class ReplicationQuota:
         self._total += size
 
     def is_exceeded(self, now_ms: int) -> bool:
-        """Whether more has been copied than the limit allows."""
+        """Return whether the measured rate is above the limit."""
         if not self._samples:
             return False
         self._forget(now_ms)
         return self._total * 1000 > self.limit * self._elapsed_ms(now_ms)
 
     def throttle_time_ms(self, now_ms: int) -> int:
-        """How long it stays exceeded at most if nothing more is copied; 0 if it is not."""
+        """Return the time until the rate falls to the limit without new traffic, or 0 if it has."""
         if not self.is_exceeded(now_ms):
             return 0
         begin_ms = self._samples[0][0]
         forgotten_ms = begin_ms + self._window_ms - now_ms
         if not self.limit:
             return forgotten_ms
-        # Rounded up: then the limit allows what has been copied.
+        # Round up, so that the rate is within the limit after the wait.
         allowed_ms = begin_ms - now_ms - self._total * -1000 // self.limit
         return min(allowed_ms, forgotten_ms)
 

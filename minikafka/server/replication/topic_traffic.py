@@ -1,6 +1,6 @@
-"""What goes into and out of the partitions of a topic on this broker (Kafka's BrokerTopicMetrics).
+"""Per-topic counters for the produce and fetch traffic on a broker (Kafka: BrokerTopicMetrics).
 
-A partition has a `TopicTraffic` only while the node serves metrics.
+Partitions have a `TopicTraffic` only if the node serves metrics.
 """
 
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
 
-# Kafka counts as failed only what it does not expect in everyday use.
+# Like Kafka, count a request as failed only for errors that are unexpected in normal operation.
 _EXPECTED_OF_PRODUCE: Final = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.MESSAGE_TOO_LARGE,
@@ -21,10 +21,11 @@ _UNEXPECTED_OF_FETCH: Final = (ErrorCode.CORRUPT_MESSAGE, ErrorCode.UNKNOWN_SERV
 
 @dataclass(slots=True)
 class TopicTraffic:
-    """Counters since the start. A request counts once for each of its partitions.
+    """A topic's traffic counters since startup. A request counts once for each of its partitions.
 
-    Bytes are those of whole batches: `bytes_out` to consumers, `replication_bytes_out` to
-    followers. What this broker copies as a follower is not counted.
+    The byte counters measure whole batches. `bytes_out` counts data sent to consumers, and
+    `replication_bytes_out` counts data sent to followers. Data that this broker fetches as a
+    follower is not counted.
     """
 
     bytes_in: int = 0
@@ -37,7 +38,7 @@ class TopicTraffic:
     failed_fetch_requests: int = 0
 
     def fetched(self, size_bytes: int, by_consumer: bool) -> None:
-        """A partition is in a response, with so many bytes of records."""
+        """Count a partition in a fetch response that carries `size_bytes` of records."""
         self.fetch_requests += 1
         if by_consumer:
             self.bytes_out += size_bytes
@@ -45,11 +46,11 @@ class TopicTraffic:
             self.replication_bytes_out += size_bytes
 
     def produce_refused(self, code: ErrorCode) -> None:
-        """A batch was not appended."""
+        """Count a produced batch that was rejected with the error `code`."""
         self.produce_requests += 1
         self.failed_produce_requests += code not in _EXPECTED_OF_PRODUCE
 
     def fetch_refused(self, code: ErrorCode) -> None:
-        """A partition was not read."""
+        """Count a partition fetch that failed with the error `code`."""
         self.fetch_requests += 1
         self.failed_fetch_requests += code in _UNEXPECTED_OF_FETCH

@@ -1,7 +1,8 @@
-"""The first batch of a transaction in a partition waits until its coordinator agrees (KIP-890).
+"""Verifies a transaction with its coordinator before its first batch is appended (KIP-890).
 
-A batch of a transaction that is open in the partition needs no verification. For others the
-coordinator is asked, and `RecordAppender.append` requires its answer.
+A batch needs no verification if its transaction is already open in the partition. For other
+transactional batches, the leader asks the coordinator, and `RecordAppender.append` requires the
+result.
 """
 
 from __future__ import annotations
@@ -30,16 +31,16 @@ if TYPE_CHECKING:
     from minikafka.server.replication.requested_partition import RequestedPartition
     from minikafka.server.replication.transaction_verifier import TransactionVerifier
 
-_ATTRIBUTES_AT: Final = ATTRIBUTES_AT + 1  # their low byte
+_ATTRIBUTES_AT: Final = ATTRIBUTES_AT + 1  # This is the low byte of the attributes.
 _VERSION_OF_TRANSACTION_ABORTABLE: Final = 11
 _VERSION_OF_ADDING_PARTITIONS: Final = 12
 
 Verified = dict["RequestedPartition", "VerificationState | KafkaError"]
-"""What is known of the batches that begin a transaction in their partition."""
+"""The verification result for each partition in which a request starts a transaction."""
 
 
 class TransactionVerification:
-    """Asks for the transactions of produced batches."""
+    """Verifies the transactional batches of Produce requests with the transaction coordinator."""
 
     __slots__ = ("_replicas", "_wall_clock", "verifier")
 
@@ -56,9 +57,11 @@ class TransactionVerification:
         batches: Mapping[RequestedPartition, memoryview | None],
         api_version: int,
     ) -> Future[Verified]:
-        """Have the coordinator agree to transactions that would begin in their partition (KIP-890).
+        """Ask the coordinator to confirm the transaction for each partition where it is not open
+        yet.
 
-        The future may be done at once. Raises KafkaError 49 for batches of several producers.
+        The returned future may already be done. Raises `INVALID_PRODUCER_ID_MAPPING` if the batches
+        come from more than one producer.
         """
         transactional = {
             requested: read_header(records)
@@ -77,7 +80,7 @@ class TransactionVerification:
         for requested, header in transactional.items():
             partition = self._replicas.find(requested.topic, requested.topic_id, requested.index)
             if partition is None or not partition.is_leader:
-                continue  # `append` will say so.
+                continue  # `append` reports the error.
             state = partition.log.producers.begin_verification(
                 header,
                 supports_epoch_bump=operation is TransactionSupportedOperation.ADD_PARTITION,
@@ -92,7 +95,7 @@ class TransactionVerification:
             return result
 
         def received(errors: dict[TopicPartition, KafkaError]) -> None:
-            if not result.done():  # The broker may have stopped.
+            if not result.done():  # A broker shutdown may have cancelled the future.
                 result.set_result(verified | {unknown[key]: error for key, error in errors.items()})
 
         ((producer_id, producer_epoch),) = producers
@@ -103,7 +106,7 @@ class TransactionVerification:
 
 
 def is_transactional(records: memoryview | None) -> bool:
-    """Whether a batch that nobody has checked yet says that it is part of a transaction."""
+    """Return whether an unvalidated batch has its transactional flag set."""
     if not records or len(records) <= _ATTRIBUTES_AT:
         return False
     return records[_ATTRIBUTES_AT] & TRANSACTIONAL_BIT != 0 and records[MAGIC_AT] == MAGIC

@@ -1,8 +1,8 @@
-"""The interface by which a leader asks a transaction coordinator about a partition (KIP-890).
+"""The interface through which a leader verifies a transaction with its coordinator (KIP-890).
 
-Only the coordinator knows whether the partition is part of the transaction. Without verification a
-record that arrives late could open a transaction that nobody ends. Implemented by
-`services/transactions/add_partitions_to_txn_manager.py`.
+Only the coordinator knows whether a partition is part of a transaction. Without verification, a
+late record could open a transaction that never ends. The implementation is in
+`broker_services/transactions/add_partitions_to_txn_manager.py`.
 """
 
 from __future__ import annotations
@@ -17,23 +17,28 @@ if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError
 
 OnVerified = Callable[[dict[TopicPartition, "KafkaError"]], None]
-"""Gets the error of each partition that may not be written to, ready for the producer."""
+"""A callback that receives the error for each rejected partition, to be returned to the producer.
+"""
 
 
 class TransactionSupportedOperation(IntEnum):
-    """What the client of a request knows of transactions; by Produce's and TxnOffsetCommit's
-    version."""
+    """The transaction features that a client supports, based on its Produce or TxnOffsetCommit
+    version.
+    """
 
     DEFAULT_ERROR = 0
-    """Up to Produce 10, TxnOffsetCommit 3: a partition must have been added."""
+    """Up to Produce v10 and TxnOffsetCommit v3, the client must add partitions explicitly."""
     GENERIC_ERROR_SUPPORTED = 1
-    """Produce 11, TxnOffsetCommit 4: the same, and it knows TRANSACTION_ABORTABLE."""
+    """With Produce v11 and TxnOffsetCommit v4, the client also understands `TRANSACTION_ABORTABLE`.
+    """
     ADD_PARTITION = 2
-    """Since Produce 12, TxnOffsetCommit 5: partitions are added by writing to them."""
+    """From Produce v12 and TxnOffsetCommit v5 on, writing to a partition adds it to the
+    transaction.
+    """
 
 
 class TransactionVerifier(Protocol):
-    """The way to the coordinators of transactions, on whatever broker they are."""
+    """Sends verification requests to transaction coordinators on any broker."""
 
     def add_or_verify(
         self,
@@ -44,8 +49,8 @@ class TransactionVerifier(Protocol):
         operation: TransactionSupportedOperation,
         on_verified: OnVerified,
     ) -> None:
-        """Have `partitions` added to the transaction, or make sure that they are part of it.
+        """Add `partitions` to the transaction, or verify that they are already part of it.
 
-        `on_verified` is called exactly once, perhaps before this returns.
+        `on_verified` is called exactly once, possibly before this method returns.
         """
         ...

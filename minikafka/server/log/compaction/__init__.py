@@ -1,1 +1,1 @@
-"""Compaction (`cleanup.policy=compact`): when a log is due, and one pass over it."""
+"""Log compaction (`cleanup.policy=compact`): decides when a log is due, and compacts it."""

@@ -1,10 +1,11 @@
-"""What compaction leaves of one batch: pure functions from bytes to bytes.
+"""Removes superseded records from a single batch during compaction. This module does no I/O.
 
-Offsets never change: a batch keeps its base offset and the distance to its last one, also when
-records inside of it are gone, even all of them (gaps are how a compacted log looks). Records that
-stay keep their bytes. A batch of which everything stays is not touched at all, unless it gets a
-*delete horizon*: then attribute bit 6 is set, the base timestamp becomes the time from which its
-tombstones may go, and the timestamps are written relative to that (KIP-534).
+Offsets never change. A batch keeps its base offset and last offset delta even if some or all of its
+records are removed, so a compacted log has gaps. Retained records are copied byte for byte.
+
+A batch that loses no records is left unchanged, unless it needs a delete horizon (KIP-534). In that
+case, attribute bit 6 is set, the base timestamp becomes the time after which the batch's tombstones
+may be removed, and the timestamp deltas are rewritten relative to that time.
 """
 
 import itertools
@@ -30,15 +31,19 @@ from minikafka.server.log.compaction.record_positions import (
 )
 
 CANDIDATES_PER_STEP = 100
-_INDEXES = tuple(range(RECORDS_PER_STEP))  # a range would make each number anew
+_INDEXES = tuple(range(RECORDS_PER_STEP))  # A range would allocate each integer again.
 
 Run = tuple[int, int]
-"""(start, stop) of consecutive records in a decompressed body."""
+"""The (start, stop) byte positions of consecutive records in a decompressed body."""
 Candidates = tuple[int, Sequence[int], list[int], bool]
-"""Of consecutive records: the first offset, their `record_bounds`, the indexes of those meant, and
-whether these are known to be the newest of their keys."""
+"""The records that one compaction step examines.
+
+The fields are the first offset of a run of records, the `record_bounds` of the run, the indexes of
+the candidates within the run, and whether each candidate is known to be the newest record for its
+key.
+"""
 Retained = tuple[int, bytes]
-"""(largest timestamp, bytes) of what stays of a batch."""
+"""The retained part of a batch, as (largest timestamp, encoded batch)."""
 
 
 def filter_batch(
@@ -50,9 +55,10 @@ def filter_batch(
     wall_ms: int,
     horizon_ms: int,
 ) -> Generator[int, None, Retained | None]:
-    """Returns what stays of a data batch, None if nothing does; yields 0 after each step.
+    """Filter a data batch. Return the retained part, or None if no record is retained.
 
-    `horizon_ms` is the delete horizon for tombstones that have none yet.
+    The generator yields 0 after each step. `horizon_ms` is the delete horizon to set if the batch
+    has tombstones but no horizon yet.
     """
     keep_tombstones = not header.has_delete_horizon or wall_ms < header.base_timestamp
     data, start = records_of(header, batch)
@@ -81,7 +87,7 @@ def filter_batch(
 
 
 def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterator[Candidates]:
-    """The records from `at` on that may be the newest of their keys, a step at a time."""
+    """Yield groups of records that may be the newest for their keys, starting at position `at`."""
     while left and not live.are_superseded(left[0], left[-1]):
         bounds = record_bounds(data, at, len(left))
         count = len(bounds) - 1
@@ -93,7 +99,7 @@ def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterato
 
 
 def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retained:
-    """A transaction marker that is no longer needed, with this delete horizon."""
+    """Return a copy of an obsolete transaction marker with the delete horizon `horizon_ms`."""
     data, start = records_of(header, batch)
     body = restamp(data, (start, len(data)), header.base_timestamp, horizon_ms)
     timestamp = header.max_timestamp
@@ -101,10 +107,11 @@ def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retai
 
 
 class RecordFilter:
-    """Looks through the records of one batch, some at a time, and notes which stay.
+    """Examines the records of one batch in steps, and collects the records to retain.
 
-    `runs` are those that stay, as positions in `data`, `kept_count` their number,
-    `max_timestamp` their largest timestamp, `has_tombstone` whether one of them has no value.
+    `runs` holds the positions of the retained records in `data`. `kept_count` is their number,
+    `max_timestamp` is their largest timestamp, and `has_tombstone` is true if any of them has a
+    null value.
     """
 
     def __init__(self, header: BatchHeader, data: bytes) -> None:
@@ -116,10 +123,11 @@ class RecordFilter:
         self._base_timestamp = header.base_timestamp
 
     def keep(self, records: Candidates, offsets: OffsetMap, *, keep_tombstones: bool) -> None:
-        """Look at the next records.
+        """Examine the next group of records and add the retained records to `runs`.
 
-        One stays if it has a key, is the newest of that key, and has a value or `keep_tombstones`.
-        Raises MalformedRecordError, IndexError.
+        A record is retained if it has a key and is the newest record for that key. A tombstone also
+        requires `keep_tombstones`. Raises `MalformedRecordError` or `IndexError` for malformed
+        records.
         """
         data, latest, runs = self._data, offsets.latest, self.runs
         first_offset, bounds, indexes, are_newest = records
@@ -137,7 +145,7 @@ class RecordFilter:
             while data[at] >= 0x80:  # the offset delta
                 at += 1
             byte = data[at + 1]
-            if byte & 1:  # the lowest bit of a varint makes a length negative: there is no key
+            if byte & 1:  # An odd zig-zag varint is negative, which means a null key.
                 continue
             length, at = (byte >> 1, at + 2) if byte < 0x80 else read_varint(data, at + 1)
             is_tombstone = data[at + length] & 1
@@ -158,7 +166,7 @@ class RecordFilter:
 
 
 def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int) -> bytes:
-    """The records of a run, their timestamps relative to another base."""
+    """Re-encode a run of records with timestamp deltas relative to `new_base_timestamp`."""
     at, end = run
     parts: list[bytes] = []
     while at < end:
@@ -174,9 +182,11 @@ def restamp(data: bytes, run: Run, base_timestamp: int, new_base_timestamp: int)
 def replace_records(
     header: BatchHeader, body: bytes, record_count: int, max_timestamp: int, horizon_ms: int | None
 ) -> bytes:
-    """The batch of `header` with other records: `body` in the batch's codec.
+    """Build a batch from `header` and a new `body`, which must be compressed with the batch's
+    codec.
 
-    `horizon_ms` is its new delete horizon, None to leave base timestamp and attributes alone.
+    `horizon_ms` is the new delete horizon. If it is None, the base timestamp and the attributes are
+    unchanged.
     """
     header = header._replace(record_count=record_count, max_timestamp=max_timestamp)
     if horizon_ms is not None:
@@ -186,7 +196,7 @@ def replace_records(
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """The batch without its records: what keeps a producer's last sequence, or a last offset."""
+    """Build an empty batch, which preserves the last offset and the producer's sequence."""
     attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT | CONTROL_BIT)
     return encode_batch(
         header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0), b""

@@ -10,9 +10,9 @@ from minikafka.server.log.segment import Segment
 
 
 def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:
-    """Returns the batch at `position`, after a step that yields its size.
+    """Read the batch at `position`, yield its size as one step of work, and return the batch.
 
-    Raises CorruptLogError if its CRC is wrong, OSError.
+    Raises `CorruptLogError` if the CRC does not match, and `OSError` if the read fails.
     """
     batch = segment.file.pread(header.size_bytes, position)
     yield len(batch)
@@ -23,9 +23,10 @@ def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generato
 
 
 def records_of(header: BatchHeader, batch: bytes) -> tuple[bytes, int]:
-    """(data, position of the first record in it); an uncompressed batch is not copied.
+    """Return the uncompressed data of a batch and the position of its first record in that data.
 
-    Raises CorruptRecordError, MissingExtraError.
+    An uncompressed batch is not copied. Raises `CorruptRecordError` or `MissingExtraError` if
+    decompression fails.
     """
     if not header.codec or not header.record_count:
         return batch, HEADER_BYTES

@@ -1,4 +1,4 @@
-"""Writing the segment that compaction puts into the place of others."""
+"""Writes the compacted segment that replaces a group of old segments."""
 
 from collections.abc import Iterator
 
@@ -10,12 +10,14 @@ BYTES_PER_STEP = 1 << 16
 
 
 class CleanedSegmentWriter:
-    """Writes batches to a new `segment`, small ones together and large ones in pieces."""
+    """Writes batches to a new segment, combining small batches and splitting up large writes."""
 
     def __init__(
         self, disk: Disk, directory: str, first: Segment, index_interval_bytes: int
     ) -> None:
-        """The segment begins where `first` does, the first of those that it replaces."""
+        """Create the new segment with the base offset of `first`, the first segment that it
+        replaces.
+        """
         self.segment = Segment.create(
             disk, directory, first.base_offset, first.created_ms, file_suffix=CLEANED_SUFFIX
         )
@@ -23,7 +25,9 @@ class CleanedSegmentWriter:
         self._pending = bytearray()
 
     def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
-        """Take a batch with its largest timestamp; yields the size of each write."""
+        """Add a batch whose largest timestamp is `timestamp`. Yield the size of each resulting
+        write.
+        """
         self.segment.batch_appended(last_offset, timestamp, len(batch), self._index_interval_bytes)
         for start in range(0, len(batch), BYTES_PER_STEP):
             self._pending += batch[start : start + BYTES_PER_STEP]
@@ -31,7 +35,7 @@ class CleanedSegmentWriter:
                 yield self.write()
 
     def write(self) -> int:
-        """Write all that was added; returns the number of bytes."""
+        """Write all buffered data to the segment file and return the number of bytes written."""
         pending, self._pending = self._pending, bytearray()
         if pending:
             self.segment.file.append([pending])

@@ -1,9 +1,10 @@
-"""Which transactions are open or aborted where a pass of compaction reads, batch by batch.
+"""Tracks open and aborted transactions while a compaction pass reads through a log.
 
-Data of an aborted transaction goes at once. A marker stays as long as the pass still finds a batch
-of its transaction: without it, readers would take aborted data for committed, and a restart would
-find a transaction that never ended. From then on it is a tombstone: it gets a delete horizon, and
-goes when that has passed (KIP-534).
+Compaction removes the data of aborted transactions immediately. It keeps a transaction marker as
+long as any batch of that transaction remains. Without the marker, consumers would treat aborted
+data as committed, and a restarted broker would consider the transaction open. Once no batch
+remains, the marker is treated like a tombstone: it gets a delete horizon and is removed after that
+time (KIP-534).
 """
 
 from collections.abc import Iterable
@@ -16,28 +17,29 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 
 
 class CleanedTransactionMetadata:
-    """The transactions that are open at the point that the pass has reached.
+    """The transactions that are open at the current position of a compaction pass.
 
-    `transaction_index` collects the aborted transactions of which a batch was found: entries for
-    the cleaned segment's transaction index. Whoever takes them empties the list.
+    `transaction_index` collects the aborted transactions for which a batch was found. These are the
+    entries for the compacted segment's transaction index. The caller resets the list after using
+    it.
     """
 
     def __init__(self) -> None:
-        # By first offset: aborted transactions that the pass has not reached yet.
+        # This heap holds the aborted transactions that the pass has not reached, by first offset.
         self._ahead: list[tuple[int, AbortedTransaction]] = []
         # Producer id → (transaction, whether one of its batches was found).
         self._aborted: dict[int, tuple[AbortedTransaction, bool]] = {}
-        # Producer ids of other open transactions of which a batch was found.
+        # These producers have an open transaction that is not aborted and has at least one batch.
         self._committed: set[int] = set()
         self.transaction_index: list[AbortedTransaction] = []
 
     def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """Entries of transaction indexes that overlap what comes next; more than once is fine."""
+        """Add transaction index entries that overlap the upcoming offsets. Duplicates are fine."""
         for entry in aborted:
             heappush(self._ahead, (entry.first_offset, entry))
 
     def on_batch_read(self, header: BatchHeader) -> bool:
-        """Whether the transaction of a data batch was aborted."""
+        """Process a data batch, and return whether it belongs to an aborted transaction."""
         self._advance(header.last_offset)
         if not header.is_transactional:
             return False
@@ -49,14 +51,15 @@ class CleanedTransactionMetadata:
         return True
 
     def on_control_batch_read(self, header: BatchHeader, batch: Buffer) -> bool:
-        """Whether a control batch is not needed any more."""
+        """Process a control batch, and return whether it is no longer needed."""
         self._advance(header.last_offset)
         if not header.record_count:
-            return True  # emptied by an earlier pass
+            return True  # An earlier pass has emptied this batch.
         marker = read_marker(header, batch)
         if marker is None:
             return False
-        # Also for an abort that its index has lost: without the marker it would be open for ever.
+        # This also covers an abort that is missing from the index. Without its marker, that
+        # transaction would stay open forever.
         if header.producer_id in self._committed:
             self._committed.remove(header.producer_id)
             return False

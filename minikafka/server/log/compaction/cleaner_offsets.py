@@ -1,4 +1,4 @@
-"""How far the logs of one directory are clean: `cleaner-offset-checkpoint`, in Kafka's format."""
+"""Tracks how far each log in a directory has been compacted, in `cleaner-offset-checkpoint`."""
 
 from collections.abc import Mapping
 
@@ -10,11 +10,11 @@ from minikafka.server.log.partition_log import PartitionLog
 
 
 class CleanerOffsets:
-    """How far the logs of one directory are clean, and which have been compacted at all.
+    """The first dirty (not yet compacted) offset of each log in one log directory.
 
-    What the checkpoint says of a log is believed once, for the log that is open then: neither a
-    topic made anew under the same name nor a log that was truncated afterwards is clean. A log
-    without an entry is dirty from its start. `compacted` are those that had one at the start.
+    A checkpoint entry from the previous run applies only to the first log that is opened under that
+    name. A recreated topic or a truncated log is entirely dirty, and so is a log without an entry.
+    `compacted` is the set of partitions that had an entry at startup.
     """
 
     def __init__(
@@ -23,13 +23,13 @@ class CleanerOffsets:
         self._open_logs = open_logs
         self._checkpoint = OffsetCheckpoint(disk, directory, CLEANER_OFFSETS)
         self.compacted = frozenset(self._checkpoint.offsets)
-        # Of logs that nobody has asked for since the start.
+        # These are the checkpoint entries that have not been used since startup.
         self._from_last_run = dict(self._checkpoint.offsets)
-        # Log → (its first dirty offset, its truncation count then).
+        # Maps each log to its first dirty offset and its truncation count at that time.
         self._clean: dict[PartitionLog, tuple[int, int]] = {}
 
     def first_dirty(self, log: PartitionLog) -> int:
-        """The offset from which on `log` is dirty."""
+        """Return the first offset of `log` that has not been compacted."""
         if log not in self._clean:
             known = self._from_last_run.pop((log.topic, log.partition), 0)
             self._clean[log] = (known, log.segments.truncation_count)
@@ -37,15 +37,17 @@ class CleanerOffsets:
         return offset if truncation_count == log.segments.truncation_count else 0
 
     async def record_gaps(self, log: PartitionLog) -> None:
-        """A pass over `log` begins, or its leader has had one: recovery must know, durably, that
-        offsets may be missing from it.
+        """Record durably that `log` may have offset gaps, so that recovery accepts them.
+
+        Call this before compacting the log, or before replicating from a leader that has compacted
+        it.
         """
         if (log.topic, log.partition) not in self._checkpoint.offsets:
             await self.advance(log, self.first_dirty(log))
         log.may_have_gaps = True
 
     async def advance(self, log: PartitionLog, first_dirty: int) -> None:
-        """Record, durably, that `log` is clean up to `first_dirty`."""
+        """Record durably that `log` has been compacted up to `first_dirty`."""
         self._clean[log] = (first_dirty, log.segments.truncation_count)
         open_logs = self._open_logs
         self._clean = {

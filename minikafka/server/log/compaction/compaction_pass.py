@@ -1,18 +1,24 @@
-"""One pass of compaction over one log (`cleanup.policy=compact`).
+"""Runs one compaction pass over one log (`cleanup.policy=compact`).
 
-First the dirty part of the log is read into a map from each key to its newest offset. Then the log
-is read from its start and written anew without what is superseded, a group of segments at a time:
-small neighbours become one segment. The active segment is never touched.
+The pass first reads the dirty part of the log and builds a map from each key to its newest offset.
+It then rewrites the log from the start without the superseded records. It processes a group of
+segments at a time and merges small adjacent segments. The active segment is never modified.
 
-The work is cut into steps of a fraction of a millisecond, so that the loop can serve requests
-between them: the generators here yield after each, with the bytes that were read or written. The
-log may change meanwhile: appends are no concern, but a pass whose segments were cut or deleted is
-given up, and nothing has happened.
+The work is split into steps of less than a millisecond, so that the event loop can serve requests
+in between. Each generator yields the number of bytes that a step read or wrote. Concurrent appends
+are harmless. If segments are truncated or deleted, the pass is abandoned and its unfinished output
+is discarded.
 
-Kafka's rules (measured on its 4.3): the newest record of each key stays; a tombstone stays until
-its delete horizon; the last batch of each active producer stays, if need be empty, for it has the
-producer's sequence; aborted data goes, see `cleaned_transactions`. Here the last batch of each
-new segment stays as well: it says where the segment ends.
+The rules match the observed behavior of Kafka 4.3:
+
+* The newest record for each key is retained.
+* A tombstone is retained until its delete horizon.
+* The last batch of each active producer is retained, even if empty, because it holds the producer's
+  sequence number.
+* Aborted data is removed (see `cleaned_transactions`).
+
+minikafka also retains the last batch of each new segment, because it marks the segment's end
+offset.
 """
 
 import struct
@@ -43,19 +49,19 @@ from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.log.segment import Segment
 
 _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
-"""Raised for a batch that does not hold the records that its header promises."""
+"""The exceptions that indicate that a batch's records do not match its header."""
 _NOTHING_KNOWN = LiveOffsets(0, -1)
 
 
 class Pace(Protocol):
-    """How fast a pass may go."""
+    """Limits the speed of a compaction pass."""
 
     def is_over(self, moved_bytes: int) -> bool:
-        """After a step that moved so many bytes: whether others must have their turn now."""
+        """Account for a step that read or wrote `moved_bytes`. Return whether to pause now."""
         ...
 
     async def rest(self) -> None:
-        """Let others have it."""
+        """Pause the compaction pass so that other work can run."""
         ...
 
 
@@ -69,10 +75,12 @@ async def compact(
     pace: Pace,
     is_open: Callable[[], bool],
 ) -> int:
-    """One pass; returns the new first dirty offset. `offsets` is empty, and is so after a success.
+    """Run one compaction pass over `log` and return the new first dirty offset.
 
-    `is_open` says whether the log is still in use. Raises LogChangedError when the pass was given
-    up, CorruptLogError for what cannot be read, MissingExtraError, OSError.
+    `offsets` must be empty, and is empty again after a successful pass. `is_open` returns whether
+    the log is still in use. Raises `LogChangedError` if the pass was abandoned, `CorruptLogError`
+    for unreadable data, `MissingExtraError` if a codec is not installed, and `OSError` for disk
+    failures.
     """
     work = Compaction(disk, log, span, offsets, wall_ms)
 
@@ -104,7 +112,7 @@ async def compact(
 
 
 class Compaction:
-    """The state of a pass. `cleaned` is the segment being written, if one is."""
+    """The state of one compaction pass. `cleaned` is the segment being written, if any."""
 
     def __init__(
         self,
@@ -126,7 +134,9 @@ class Compaction:
         self.cleaned: Segment | None = None
 
     def require_unchanged(self, is_open: bool) -> None:
-        """Raises LogChangedError unless all sealed segments are as they were."""
+        """Raise `LogChangedError` if the log was closed or truncated, or has lost its first
+        segment.
+        """
         segments = self._log.segments
         is_truncated = segments.truncation_count != self._truncation_count
         if not is_open or is_truncated or segments.all[0] is not self._first:
@@ -135,7 +145,7 @@ class Compaction:
     # -- reading the dirty part -------------------------------------------------------------------
 
     def build_offset_map(self) -> Iterator[int]:
-        """Find the newest offset of each key from the first dirty offset on, as far as fits."""
+        """Record the newest offset of each key in the dirty range, until the offset map is full."""
         span, offsets, log = self._span, self._offsets, self._log
         transactions = CleanedTransactionMetadata()
         transactions.add_aborted(log.reader.aborted_transactions(span.first_dirty, span.end))
@@ -152,12 +162,17 @@ class Compaction:
                     except _MALFORMED as fault:
                         raise segment.corrupt(NoBatchError(position, str(fault))) from fault
                     if offsets.is_full and offsets.latest_offset >= 0:
-                        return  # of the last batch not all keys are known: it stays as it is
+                        # Some keys of this batch may be missing from the map, so the batch is kept
+                        # unchanged.
+                        return
                 offsets.latest_offset = header.last_offset
             offsets.latest_offset = next_offset - 1
 
     def _put_keys(self, header: BatchHeader, batch: bytes) -> Iterator[int]:
-        """The keys of a batch, up to where the map is full: but the first batch fits always."""
+        """Add the keys of a batch to the offset map until the map is full.
+
+        The first batch of a pass is always added completely, so that the pass makes progress.
+        """
         offsets = self._offsets
         data, at = records_of(header, batch)
         for _ in offsets.put_records(data, at, record_offsets(header)):
@@ -166,23 +181,23 @@ class Compaction:
             yield 0
 
     def find_live_offsets(self) -> Iterator[int]:
-        """Note where the map's records lie."""
+        """Mark the offsets that appear in the offset map, so that other batches can be skipped."""
         first, last = self._span.first_dirty, self._offsets.latest_offset
         self._live = LiveOffsets(first, last, only_newest=not self._offsets.has_older_offsets)
         for offsets in self._offsets.newest_offsets():
             self._live.add(offsets)
             yield 0
 
-    # -- writing anew -----------------------------------------------------------------------------
+    # -- rewriting segments -----------------------------------------------------------------------
 
     def groups(self) -> Iterator[Group]:
-        """The segments to be written anew."""
+        """Yield the groups of segments to rewrite. Each group becomes one segment."""
         end = min(self._offsets.latest_offset + 1, self._span.end)
         segments = self._between(0, end)
         yield from group_segments(segments, self._log.settings)
 
     def rewrite(self, group: Group) -> Iterator[int]:
-        """Write `cleaned` from the segments of a group."""
+        """Write the retained batches of a group of segments to the new segment `cleaned`."""
         log = self._log
         first, _ = group[0]
         interval = log.settings.index_interval_bytes
@@ -209,7 +224,7 @@ class Compaction:
         cleaned.write_indexes()
 
     def swap(self, group: Group) -> None:
-        """Put `cleaned`, which is durable, into the place of its group."""
+        """Replace the segments of `group` with the new segment, which must already be flushed."""
         assert self.cleaned is not None, "written by `rewrite`"
         old = [segment for segment, _ in group]
         segment = self._log.replace_segments(old, self.cleaned)
@@ -218,7 +233,7 @@ class Compaction:
         self.cleaned = None
 
     async def discard(self) -> None:
-        """Remove what was written and has not come into the log."""
+        """Delete the new segment's files if the segment has not been swapped into the log."""
         cleaned, self.cleaned = self.cleaned, None
         if cleaned is not None:
             cleaned.close()
@@ -227,10 +242,12 @@ class Compaction:
     def _retain(
         self, segment: Segment, position: int, header: BatchHeader
     ) -> Generator[int, None, Retained | None]:
-        """What stays of a batch; None if nothing does."""
-        # The map leaves out markers and aborted records, and transactions must see all batches.
+        """Return the retained part of a batch, or None if the whole batch is removed."""
+        # The offset map omits markers and aborted records, and transaction tracking needs every
+        # batch.
         live = _NOTHING_KNOWN if header.is_transactional or header.is_control else self._live
-        # Only in the dirty part has the map's pass checked the CRC, which covers the header.
+        # The header can be trusted only in the dirty part, where building the map has checked the
+        # CRC.
         is_checked = segment.base_offset >= self._span.first_dirty
         if is_checked and live.are_superseded(header.base_offset, header.last_offset):
             yield HEADER_BYTES
@@ -261,7 +278,9 @@ class Compaction:
         return header.max_timestamp, batch
 
     def _is_last_of_producer(self, header: BatchHeader) -> bool:
-        """Whether a restart would learn a producer's sequence, or its epoch, from this batch."""
+        """Return whether recovery needs this batch to restore a producer's sequence number or
+        epoch.
+        """
         entry = self._log.producers.entries.get(header.producer_id)
         if entry is None:
             return False
@@ -272,7 +291,9 @@ class Compaction:
     # -- the segments of a pass -------------------------------------------------------------------
 
     def _between(self, start: int, end: int) -> list[tuple[Segment, int]]:
-        """(segment, base offset of the next one) of those that hold offsets from start to end."""
+        """Return (segment, next base offset) for each sealed segment that overlaps `start` to
+        `end`.
+        """
         return [
             (segment, following.base_offset)
             for segment, following in pairwise(self._log.segments.all)

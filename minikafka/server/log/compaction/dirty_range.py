@@ -1,9 +1,10 @@
-"""Which part of a compacted log is dirty, and whether a pass over it is due.
+"""Determines which part of a log needs compaction, and whether a compaction pass is due.
 
-    |-- clean: compacted before --|-- dirty: may be compacted --|-- not yet: active, open, young --|
-    log start              first dirty                    first uncleanable
+    |-- clean: already compacted --|-- dirty: can be compacted --|-- not cleanable yet --|
+    log start               first dirty                   first uncleanable
 
-How far each log is clean is in `cleaner_offsets`.
+A segment is not cleanable while it is active, extends past the last stable offset, or is younger
+than `min.compaction.lag.ms`. `cleaner_offsets` stores the first dirty offset of each log.
 """
 
 from collections.abc import Sequence
@@ -15,10 +16,10 @@ from minikafka.server.settings.kinds import LONG_MAX
 
 
 class DirtySpan:
-    """What a pass over a log would find: offsets `first_dirty` up to `end` (exclusive) are dirty.
+    """The range of a log that needs compaction, from `first_dirty` up to but excluding `end`.
 
-    `clean_bytes` lie before, `dirty_bytes` inside. `is_overdue` when `max.compaction.lag.ms` has
-    passed for the first dirty record.
+    `clean_bytes` is the size of the log before the range, and `dirty_bytes` is the size of the
+    range. `is_overdue` is true if the first dirty record is older than `max.compaction.lag.ms`.
     """
 
     def __init__(self, first_dirty: int) -> None:
@@ -29,7 +30,7 @@ class DirtySpan:
 
     @property
     def dirty_ratio(self) -> float:
-        """Dirty bytes of all that a pass would read, 0 to 1."""
+        """The ratio of dirty bytes to all bytes that a compaction pass would read, from 0 to 1."""
         total_bytes = self.clean_bytes + self.dirty_bytes
         return self.dirty_bytes / total_bytes if total_bytes else 0.0
 
@@ -37,7 +38,7 @@ class DirtySpan:
 def dirty_span(
     log: PartitionLog, first_dirty: int, *, high_watermark: int, wall_ms: int
 ) -> DirtySpan:
-    """The span of `log` if it is clean up to `first_dirty`."""
+    """Return the dirty range of a log that has been compacted up to `first_dirty`."""
     if not log.log_start_offset <= first_dirty <= log.log_end_offset:
         first_dirty = log.log_start_offset
     settings = log.settings
@@ -45,7 +46,8 @@ def dirty_span(
     youngest = wall_ms - settings.min_compaction_lag_ms
     span = DirtySpan(first_dirty)
     dirty = []
-    # A segment is cleaned as a whole: one that holds something too young or open is not at all.
+    # Segments are compacted whole, so any record that is too recent or unstable excludes its
+    # segment.
     for segment, following in pairwise(log.segments.all):
         if following.base_offset <= first_dirty:
             span.clean_bytes += segment.size
@@ -66,14 +68,16 @@ def dirty_span(
 
 
 def is_due(log: PartitionLog, span: DirtySpan) -> bool:
-    """Whether a pass is worth it, or overdue."""
+    """Return whether the log is dirty enough to compact, or has exceeded its maximum compaction
+    lag.
+    """
     if not span.dirty_bytes:
         return False
     return span.is_overdue or span.dirty_ratio > log.settings.min_cleanable_dirty_ratio
 
 
 def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:
-    """The earliest time at which one of the segments began; now if that is not known."""
+    """Return the earliest first timestamp of the segments, or the current time if none is known."""
     earliest = wall_ms
     for segment in segments:
         segment.load_timestamps()

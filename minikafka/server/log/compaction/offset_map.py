@@ -1,15 +1,14 @@
-"""Which offset is the newest of each key: what one pass of compaction remembers.
+"""The map from each key to its newest offset that a compaction pass builds.
 
-The map is bounded by `log.cleaner.dedupe.buffer.size`. What did not fit is left to the next pass:
-`latest_offset` says up to where the log has been looked at, everything behind it stays.
+`log.cleaner.dedupe.buffer.size` limits the size of the map. `latest_offset` is the last offset that
+the map covers, and later records are left for the next pass. The offsets come from
+`record_offsets`, which does not need to decode the records.
 
-Offsets are those of `record_offsets`, which need no decoding.
+Keys that are shorter than a digest, such as UUIDs, are stored directly. Longer keys are stored as
+BLAKE2 digests to bound the memory per entry. (Kafka stores MD5 digests of all keys.)
 
-Keys shorter than a digest, UUIDs among them, are kept as they are, longer ones as BLAKE2 digests,
-so that memory does not grow with them. (Kafka keeps MD5 digests of all.)
-
-One large dict would stop the loop for many milliseconds whenever it grows. So keys go into a small
-one, and when that is full its entries are spread over many shards.
+Resizing one large dict would block the event loop for many milliseconds. New keys therefore go into
+a small dict, whose entries are moved to many shards when it is full.
 """
 
 from _blake2 import blake2b
@@ -21,24 +20,24 @@ from minikafka.records.boundaries import FIRST_OF_LENGTH
 from minikafka.records.varint import MalformedRecordError, read_varint
 
 ENTRY_BYTES = 160
-"""Memory of one entry with a long key."""
+"""The memory used by one map entry with a long key, in bytes."""
 
 NO_OFFSET = -1
 
 _KEYS_PER_STEP = 100
 _KEY_LENGTH = [-1 if byte & 1 else byte >> 1 for byte in range(128)]
-_DIGEST_BYTES = 47  # with its header the most that fits into an allocation of 80 bytes
+_DIGEST_BYTES = 47  # This is the largest bytes object that fits into an 80-byte allocation.
 RECENT_KEYS_MAX = 20_000
 _SHARDS = 256
 _MASK = _SHARDS - 1
 _ENTRIES_PER_STEP = 300
-_unpack_head = Struct("7B").unpack_from  # no record is shorter
+_unpack_head = Struct("7B").unpack_from  # Every record has at least 7 bytes.
 
 
 class OffsetMap:
-    """Key → offset of its newest record, for at most about `capacity` keys.
+    """Maps each key to the offset of its newest record, for up to about `capacity` keys.
 
-    `latest_offset` is the last offset that was looked at, -1 at first.
+    `latest_offset` is the last offset that the map covers, or -1 if the map is empty.
     """
 
     def __init__(self, memory_bytes: int, load_factor: float = 1.0) -> None:
@@ -50,18 +49,19 @@ class OffsetMap:
 
     @property
     def is_full(self) -> bool:
-        """Whether it holds as many keys as it may."""
-        if self._size_bound >= self.capacity:  # it counts records, which is cheaper than new keys
+        """Whether the number of keys in the map has reached `capacity`."""
+        # The bound counts records, which is cheaper than counting distinct keys.
+        if self._size_bound >= self.capacity:
             self._size_bound = len(self._recent) + sum(map(len, self._shards))
         return self._size_bound >= self.capacity
 
     @property
     def has_older_offsets(self) -> bool:
-        """Whether `newest_offsets` may name some that are not the newest of their keys."""
+        """Whether `newest_offsets` may include offsets that have been superseded."""
         return bool(self._recent) and any(self._shards)
 
     def latest(self, key: bytes) -> int:
-        """Offset of the newest record of `key`, -1 if it has none."""
+        """Return the offset of the newest record for `key`, or -1 if the key is not in the map."""
         if len(key) >= _DIGEST_BYTES:
             key = blake2b(key, digest_size=_DIGEST_BYTES).digest()
         if (offset := self._recent.get(key)) is not None:
@@ -69,10 +69,11 @@ class OffsetMap:
         return self._shards[hash(key) & _MASK].get(key, NO_OFFSET)
 
     def put_records(self, data: bytes, at: int, offsets: range) -> Iterator[None]:
-        """Take the keys of the records with these offsets, which begin at `at` of decompressed
-        data; yields after each step, and may be abandoned there.
+        """Add the keys of the records that start at position `at` of the uncompressed `data`.
 
-        Raises MalformedRecordError, IndexError, struct.error.
+        `offsets` gives the offsets of those records. The generator yields after each step, and the
+        caller may stop there. Raises `MalformedRecordError`, `IndexError` or `struct.error` for
+        malformed records.
         """
         while offsets:
             count = min(len(offsets), _KEYS_PER_STEP)
@@ -92,10 +93,12 @@ class OffsetMap:
             yield
 
     def _put_each(self, data: bytes, at: int, offsets: range) -> int:
-        """Returns the position after the records. The usual widths of varints are inlined."""
+        """Add the keys of the records and return the position after them. Common varints are
+        inlined.
+        """
         recent = self._recent
         for offset in offsets:
-            # Named for a length of two bytes, and timestamp and offset deltas of one.
+            # The names assume a two-byte length and one-byte timestamp and offset deltas.
             low, high, attributes, stamp, delta, key_length, following = _unpack_head(data, at)
             head_bytes = 6
             if low < 0x80:
@@ -124,14 +127,17 @@ class OffsetMap:
         return at
 
     def newest_offsets(self) -> Iterator[Iterable[int]]:
-        """The offsets of all keys, and some older ones of recent keys; in small parts whose number
-        does not depend on the hash seed."""
+        """Yield the newest offset of every key, in small chunks.
+
+        Superseded offsets of recently added keys may be included. The number of chunks does not
+        depend on the hash seed.
+        """
         offsets = chain.from_iterable(each.values() for each in (self._recent, *self._shards))
         while part := list(islice(offsets, _ENTRIES_PER_STEP)):
             yield part
 
     def clear(self) -> Iterator[None]:
-        """Forget everything, a small part with each step."""
+        """Empty the map in small steps, yielding after each step."""
         self.latest_offset = NO_OFFSET
         self._size_bound = 0
         for entries in (self._recent, *self._shards):
@@ -140,7 +146,7 @@ class OffsetMap:
 
 
 def _find_key(data: bytes, at: int) -> tuple[int, int, int]:
-    """(key length, key position, end) of the record at `at`, whatever the widths of its varints."""
+    """Return (key length, key position, record end) for the record at `at` in any encoding."""
     length, at = read_varint(data, at)
     if length < 0:
         raise MalformedRecordError("negative length of a record")
@@ -153,10 +159,10 @@ def _find_key(data: bytes, at: int) -> tuple[int, int, int]:
 
 
 class LiveOffsets:
-    """Where the newest records of an `OffsetMap` lie, so that the others need not be read.
+    """Marks the offsets that are the newest for their keys, so that compaction can skip the rest.
 
-    A byte stands for one offset from `first` to `last`, or for several where those are very many.
-    `only_newest` promises that `add` gets no offset that is superseded.
+    Each byte represents one offset between `first` and `last`, or several offsets if the range is
+    very large. Set `only_newest` if `add` will never receive a superseded offset.
     """
 
     def __init__(
@@ -169,25 +175,27 @@ class LiveOffsets:
         self._marks = bytearray((distance >> self._shift) + 1)
 
     def add(self, offsets: Iterable[int]) -> None:
-        """These offsets may be the newest of their keys."""
+        """Mark the given offsets as possibly the newest for their keys."""
         first, last, marks, shift = self._first, self._last, self._marks, self._shift
         for offset in offsets:
             if first <= offset <= last:
                 marks[(offset - first) >> shift] = 1
 
     def are_superseded(self, low: int, high: int) -> bool:
-        """Whether it is certain that no offset from `low` to `high` is the newest of its key."""
+        """Return whether all offsets from `low` to `high` are known to be superseded."""
         if not self._covers(low, high):
             return False
         start, stop = (low - self._first) >> self._shift, (high - self._first) >> self._shift
         return self._marks.find(1, start, stop + 1) < 0
 
     def is_exact(self, offsets: range) -> bool:
-        """Whether each of the `candidates` among these offsets is the newest of its key."""
+        """Return whether each marked offset in the range is known to be the newest for its key."""
         return self._is_exact and self._covers(offsets[0], offsets[-1])
 
     def candidates(self, offsets: range) -> Iterable[int]:
-        """For each offset 1 if it may be the newest of its key, 0 if it certainly is not."""
+        """Return a flag for each offset: 1 if it may be the newest for its key, 0 if it is
+        superseded.
+        """
         low, high = offsets[0], offsets[-1]
         if self._shift or not self._covers(low, high):
             return [not self.are_superseded(low, high)] * len(offsets)

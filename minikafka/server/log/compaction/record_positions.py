@@ -1,6 +1,6 @@
-"""Where the records of a batch begin, found without decoding them.
+"""Finds the positions of the records in a batch without decoding the records.
 
-All functions raise MalformedRecordError or IndexError.
+The functions raise `MalformedRecordError` or `IndexError` for malformed batches.
 """
 
 from collections.abc import Sequence
@@ -13,9 +13,10 @@ RECORDS_PER_STEP = 800
 
 
 def record_offsets(header: BatchHeader) -> range:
-    """The base offset plus each record's index.
+    """Return a nominal offset for each record: the batch's base offset plus the record's index.
 
-    That is below the real offset in a batch with gaps, but orders the records in the same way.
+    In a batch with gaps, this can be lower than the real offset, but the order of the records is
+    the same.
     """
     if header.record_count > header.last_offset_delta + 1:
         raise MalformedRecordError("more records than offsets")
@@ -23,7 +24,10 @@ def record_offsets(header: BatchHeader) -> range:
 
 
 def record_bounds(data: bytes, at: int, left: int) -> Sequence[int]:
-    """For one step of the `left` records from `at` on: where each begins, and the last ends."""
+    """Return the start positions of the next records, followed by the end position of the last one.
+
+    The records start at `at`. The result covers `left` records, but at most `RECORDS_PER_STEP`.
+    """
     bounds = [at]
     for _ in range(min(left, RECORDS_PER_STEP)):
         if (low := data[at]) < 0x80:

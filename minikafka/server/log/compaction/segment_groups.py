@@ -1,4 +1,4 @@
-"""Which neighbouring segments of a compacted log become one."""
+"""Selects the adjacent segments that compaction merges into one segment."""
 
 from collections.abc import Iterator, Sequence
 
@@ -7,18 +7,19 @@ from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
 from minikafka.server.settings.topic import TopicSettings
 
 GROUP_SEGMENTS_MAX = 16
-"""More would be renamed at one go than fits into a millisecond."""
+"""The maximum group size. Renaming more segments would block the event loop for over 1 ms."""
 
 Group = list[tuple[Segment, int]]
-"""Segments that become one, each with the base offset of the one that follows it."""
+"""The segments to merge into one, each paired with the base offset of the following segment."""
 
 
 def group_segments(
     segments: Sequence[tuple[Segment, int]], settings: TopicSettings
 ) -> Iterator[Group]:
-    """Neighbours that fit into one segment together; `segments` as (segment, next base offset).
+    """Yield groups of adjacent segments that fit into one segment.
 
-    Judged by their sizes before compaction, as in Kafka: each pass brings more of them together.
+    `segments` holds (segment, next base offset) pairs. As in Kafka, the grouping uses the sizes
+    before compaction, so each later pass can merge more segments.
     """
     index_bytes_max = settings.segment_index_bytes
     group: Group = []

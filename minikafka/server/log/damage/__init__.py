@@ -1,1 +1,1 @@
-"""Logs that are broken on disk: reading on behind damage, keeping what is cut, and skipping it."""
+"""Handles corrupt logs: finds the valid batches after damage, saves removed data, repairs logs."""

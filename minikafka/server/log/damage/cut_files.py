@@ -1,9 +1,12 @@
-"""What recovery or a repair takes out of a log stays beside it, for a person to look at (ADR 40).
+"""Saves the data that recovery or repair removes from a log, so that it can be inspected (ADR 40).
 
-    00000000000000000123.1767225600000.cut    the offset at which it lay, and when it was cut (ms)
+The data is stored in the partition directory. The file name contains the offset of the data and the
+time of its removal in milliseconds:
 
-Brokers, Apache Kafka among them, pass over these files, and retention does not count them. Those of
-the last five cuts stay; `minikafka dump-log` reads them.
+    00000000000000000123.1767225600000.cut
+
+Both minikafka and Apache Kafka ignore these files, and retention does not count them. The files of
+the last five removals are kept. `minikafka dump-log` can read them.
 """
 
 from contextlib import suppress
@@ -18,8 +21,10 @@ _COPY_BYTES: Final = 1 << 20
 
 
 class CutBytes(NamedTuple):
-    """A part of a segment up to byte `end`, and the whole batches in it. `is_torn`: there is only
-    the beginning of one batch.
+    """A summary of the data that is removed from a segment, up to byte position `end`.
+
+    The record count and offsets describe the complete batches in that data. `is_torn` is true if
+    the data is only the beginning of a single batch.
     """
 
     end: int
@@ -36,7 +41,7 @@ class CutBytes(NamedTuple):
 
 
 def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:
-    """What a segment's `.log` holds from `position` on, without the zeros of `preallocate`."""
+    """Summarize a segment file from `position` on, ignoring trailing zeros from preallocation."""
     found = CutBytes(_written_end(file, position))
     for part in scan_for_damage(file.pread, position, found.end, base_offset):
         if isinstance(part, WholeBatch):
@@ -50,7 +55,7 @@ def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:
 
 
 def _written_end(file: DataFile, position: int) -> int:
-    """Of a file that ends in zeros only so much is read as it takes to get to them."""
+    """Return where the written data ends, without reading all of the file's trailing zeros."""
 
     def is_blank(start: int) -> bool:
         chunk = file.pread(_COPY_BYTES, start)
@@ -62,7 +67,7 @@ def _written_end(file: DataFile, position: int) -> int:
 
 
 class CutFiles:
-    """Keeps what is cut from the log in `directory` at one time."""
+    """Saves the data that one recovery or repair removes from the log in `directory`."""
 
     def __init__(self, disk: Disk, directory: str, wall_ms: int) -> None:
         self._disk = disk
@@ -70,13 +75,19 @@ class CutFiles:
         self._wall_ms = wall_ms
 
     def keep_file(self, source: str, offset: int) -> str:
-        """Rename a whole segment; the new path. Durable after `flush`."""
+        """Rename a whole segment file to a `.cut` file and return the new path.
+
+        The rename is durable only after `flush`.
+        """
         path = self._make_room(offset)
         self._disk.rename(source, path)
         return path
 
     def keep_bytes(self, source: DataFile, start: int, end: int, offset: int) -> str:
-        """Copy a part of a segment, durably; the path of the copy. An OSError leaves none."""
+        """Copy part of a segment to a `.cut` file, flush the file, and return its path.
+
+        If the copy fails with `OSError`, the partial file is removed.
+        """
         path = self._make_room(offset)
         copy = self._disk.open(path)
         try:
@@ -91,15 +102,15 @@ class CutFiles:
         return path
 
     def flush(self) -> None:
-        """Make the names in the directory durable."""
+        """Flush the directory so that the renames are durable."""
         self._disk.fsync_dir_now(self._directory)
 
     def _make_room(self, offset: int) -> str:
-        """Remove the files of the oldest cuts; the path for a new one."""
+        """Delete the oldest `.cut` files and return the path for a new one."""
         times = {}
         for name in self._disk.listdir(self._directory):
             if name.endswith(CUT_SUFFIX):
-                with suppress(ValueError):  # somebody has renamed it, and wants to keep it
+                with suppress(ValueError):  # Keep files that the operator has renamed.
                     times[name] = int(name.split(".")[1])
         earlier = sorted(set(times.values()) - {self._wall_ms}, reverse=True)
         for name, cut_ms in times.items():

@@ -1,8 +1,8 @@
-"""Skips what is broken in the log of a partition that is not in use (ADR 40).
+"""Repairs the log of an offline partition by skipping its corrupt data (ADR 40).
 
-A damaged stretch is replaced by a batch without records that spans its offsets, as compaction
-leaves them. So no offset changes or is given out again, and consumers, followers, recovery and
-Apache Kafka all read on without knowing of repairs.
+Each damaged range is replaced by an empty batch that spans the same offsets, like the empty batches
+that compaction leaves. No offset changes or is reused, so consumers, followers, recovery and Apache
+Kafka can all read the repaired log without special handling.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,10 +37,10 @@ _COPY_BYTES = 1 << 20
 
 
 class Loss(NamedTuple):
-    """A damaged stretch of a segment, which held the offsets [first_offset, end_offset).
+    """A damaged range of a segment, which held the offsets [first_offset, end_offset).
 
-    `open_producers` had a transaction open there, whose commit marker may have been in it.
-    `replacement` are the batches that take its place.
+    `open_producers` lists the producers with an open transaction at that point, whose commit
+    markers may have been lost. `replacement` holds the batches that replace the damaged bytes.
     """
 
     segment: Segment
@@ -52,10 +52,10 @@ class Loss(NamedTuple):
 
 
 class LogRepair:
-    """The repair of the log in `directory`, whose log directory the caller has locked.
+    """Finds and skips the damage in one partition's log. The caller must lock the log directory.
 
-    `log_end_offset` is known after a clean stop. If it is None, a damaged end of the last segment
-    is left to recovery.
+    `log_end_offset` is known only after a clean shutdown. If it is None, damage at the end of the
+    last segment is left for crash recovery to handle.
     """
 
     def __init__(self, disk: Disk, directory: str, log_end_offset: int | None) -> None:
@@ -63,11 +63,15 @@ class LogRepair:
         self._directory = directory
         self._log_end_offset = log_end_offset
         self._epochs = read_leader_epochs(disk, directory) or LeaderEpochs()
-        self._epoch = 0  # of the last good batch
-        self._open_transactions: dict[int, BatchHeader] = {}  # the last batch, by producer id
+        self._epoch = 0  # The leader epoch of the last valid batch.
+        # Maps the producer id of each open transaction to the transaction's latest batch.
+        self._open_transactions: dict[int, BatchHeader] = {}
 
     def find_losses(self) -> list[Loss]:
-        """Read every batch; changes nothing. OSError."""
+        """Read the whole log without modifying it and return the damaged ranges.
+
+        Raises `OSError` if a read fails.
+        """
         names = {status.name: status for status in self._disk.scan(self._directory)}
         segments = attach_segments(self._disk, self._directory, names)
         losses: list[Loss] = []
@@ -113,7 +117,10 @@ class LogRepair:
         offset: int,
         end_offset: int | None,
     ) -> WholeBatch | Damage:
-        """The CRC leaves out base offset and leader epoch: they must fit the neighbours'."""
+        """Return the batch, or a `Damage` if its offset or leader epoch contradicts its neighbors.
+
+        The CRC does not cover these two fields, so they need a separate check.
+        """
         header, epoch = batch.header, batch.header.partition_leader_epoch
         is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)
         is_of_other_epoch = 0 <= epoch < self._epoch or epoch < -1
@@ -131,8 +138,10 @@ class LogRepair:
     def _loss(
         self, segment: Segment, damage: Damage, offsets: range, after: BatchHeader | None
     ) -> Loss:
-        """Abort markers are written anew from the transaction index: without them consumers would
-        take the producer's next transaction for aborted too.
+        """Describe a damaged range and build the batches that replace it.
+
+        Lost abort markers are recreated from the transaction index. Without them, consumers would
+        also treat the producer's next transaction as aborted.
         """
         aborted = {
             each.last_offset: each.producer_id
@@ -156,7 +165,10 @@ class LogRepair:
         return Loss(segment, damage, offsets.start, offsets.stop, producers, b"".join(batches))
 
     def skip(self, losses: Sequence[Loss], wall_ms: int) -> list[str]:
-        """Write the damaged segments anew; the files that keep each loss's bytes. OSError."""
+        """Rewrite the damaged segments, and return the `.cut` files that hold the removed data.
+
+        Raises `OSError` if the disk fails.
+        """
         cut_files, kept = CutFiles(self._disk, self._directory, wall_ms), []
         for segment, group in groupby(losses, lambda loss: loss.segment):
             own = list(group)
@@ -170,7 +182,10 @@ class LogRepair:
         return kept
 
     def _rewrite(self, segment: Segment, losses: Sequence[Loss]) -> None:
-        """A crash leaves the old `.log` or the new one, at worst without indexes."""
+        """Replace a segment with a repaired copy.
+
+        A crash leaves either the old or the new `.log` file, at worst without indexes.
+        """
         disk = self._disk
         new = Segment.create(disk, self._directory, segment.base_offset, 0, 0, CLEANED_SUFFIX)
         try:

@@ -1,4 +1,4 @@
-"""Reads on behind damage: which batches of a file are whole, and what lies between them."""
+"""Scans a segment file past any damage, and reports the valid batches and the damaged ranges."""
 
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
@@ -8,14 +8,14 @@ from minikafka.server.log.batches import NoBatchError, check_header
 from minikafka.server.log.segment import MAX_RELATIVE_OFFSET
 
 Read = Callable[[int, int], bytes]
-"""(size, position) to the bytes there, as `DataFile.pread`."""
+"""A function that reads bytes from a file, given (size, position), like `DataFile.pread`."""
 
 _MAGIC_POSITION = 16
 _SEARCH_BYTES = 1 << 20
 
 
 class WholeBatch(NamedTuple):
-    """A batch that fits its CRC. Base offset and leader epoch lie outside of that."""
+    """A batch with a valid CRC. The CRC does not cover the base offset or the leader epoch."""
 
     position: int
     header: BatchHeader
@@ -26,7 +26,10 @@ class WholeBatch(NamedTuple):
 
 
 class Damage(NamedTuple):
-    """Bytes that are no whole batch. `is_torn`: the file merely ends before its last batch does."""
+    """A range of bytes that is not a valid batch.
+
+    `is_torn` is true if the only problem is that the file ends in the middle of its last batch.
+    """
 
     position: int
     size: int
@@ -37,7 +40,10 @@ class Damage(NamedTuple):
 def scan_for_damage(
     read: Read, position: int, end: int, base_offset: int
 ) -> Iterator[WholeBatch | Damage]:
-    """All bytes from `position` to `end` of the segment that begins at `base_offset`, in order."""
+    """Yield the valid batches and damaged ranges between `position` and `end`, in order.
+
+    `base_offset` is the base offset of the segment.
+    """
     while position < end:
         try:
             header = _whole_batch(read, position, end)
@@ -67,7 +73,7 @@ def _claimed_end(read: Read, position: int) -> int:
 
 
 def _next_batch(read: Read, damaged: int, end: int, base_offset: int) -> int:
-    """Where the first whole batch behind a damaged one begins; `end` if there is none."""
+    """Return the position of the first valid batch after `damaged`, or `end` if there is none."""
     for position in _candidates(read, damaged, end):
         if damaged < position <= end - HEADER_BYTES:
             offset = read_header(read(HEADER_BYTES, position)).base_offset
@@ -81,8 +87,10 @@ def _next_batch(read: Read, damaged: int, end: int, base_offset: int) -> int:
 
 
 def _candidates(read: Read, damaged: int, end: int) -> Iterator[int]:
-    """First where the damaged batch says that it ends, for a value in it may look like a batch;
-    then every position that has the magic byte in its place.
+    """Yield the positions at which a valid batch might start after a damaged batch.
+
+    The declared end of the damaged batch comes first, because a record value inside it may look
+    like a batch. After that comes every position with a v2 magic byte at the right distance.
     """
     yield _claimed_end(read, damaged)
     for start in range(damaged + 1, end, _SEARCH_BYTES):

@@ -1,1 +1,1 @@
-"""What a log knows of its producers and their transactions, and its snapshots."""
+"""The state of a log's idempotent and transactional producers, and snapshots of that state."""

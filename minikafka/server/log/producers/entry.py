@@ -1,4 +1,4 @@
-"""What a log knows of one producer: its epoch, its last batches, its open transaction."""
+"""The state of one producer in a partition: its epoch, recent batches and open transaction."""
 
 from dataclasses import dataclass
 
@@ -9,7 +9,7 @@ NO_COORDINATOR_EPOCH = -1
 
 @dataclass(slots=True)
 class CachedBatch:
-    """One of a producer's last batches."""
+    """The metadata of a producer's recent batch, which is used to detect duplicates."""
 
     first_sequence: int
     last_sequence: int
@@ -19,16 +19,17 @@ class CachedBatch:
 
     @property
     def first_offset(self) -> int:
-        """Offset of its first record."""
+        """The offset of the batch's first record."""
         return self.last_offset - self.offset_delta
 
 
 class ProducerState:
-    """One producer id: `batches` oldest first, -1 where there is nothing yet.
+    """The state of one producer id. Numeric fields are -1 until they have a value.
 
-    `last_timestamp` is that of the last batch or marker and decides about expiry.
-    `transaction_first_offset` is where its open transaction began. `may_have_earlier_batches`: it
-    comes from a snapshot, and the log may have batches before `batches`.
+    `batches` holds the most recent batches, oldest first. `last_timestamp` is the timestamp of the
+    last batch or marker, and determines when the state expires. `transaction_first_offset` is the
+    first offset of the open transaction. `may_have_earlier_batches` is true if the state was loaded
+    from a snapshot, so that the log may contain recent batches that are not in `batches`.
     """
 
     __slots__ = (
@@ -52,16 +53,18 @@ class ProducerState:
 
     @property
     def last_sequence(self) -> int:
-        """Sequence of the last record, -1 if this epoch has sent none."""
+        """The sequence number of the producer's last record in this epoch, or -1 without one."""
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
     @property
     def last_offset(self) -> int:
-        """Offset of the last data record, -1 if this epoch has sent none."""
+        """The offset of the producer's last data record in this epoch, or -1 if there is none."""
         return self.batches[-1].last_offset if self.batches else NO_OFFSET
 
     def enter_epoch(self, epoch: int) -> None:
-        """Another epoch starts its sequences anew."""
+        """Switch to `epoch`. A new epoch restarts the sequence numbers and clears the cached
+        batches.
+        """
         if epoch != self.epoch:
             self.epoch = epoch
             self.batches.clear()

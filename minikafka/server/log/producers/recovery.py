@@ -1,6 +1,7 @@
-"""Producer state from the batches of the log: what no snapshot has.
+"""Rebuilds the producer state that snapshots lack, by reading batch headers from the log.
 
-A snapshot has only the last batch of each producer, and knows nothing of what came after it.
+A snapshot contains only the last batch of each producer, and nothing that was appended after the
+snapshot.
 """
 
 import logging
@@ -19,7 +20,10 @@ from minikafka.server.log.segments import index_of_segment
 _LOG = logging.getLogger("minikafka.log")
 
 _INDEX_ENTRIES_BACK = 64
-"""How far back earlier batches are looked for: as many large ones, or 256 KiB of small ones."""
+"""The number of index entries to search backwards for a producer's earlier batches.
+
+This covers 64 large batches, or 256 KiB of small batches.
+"""
 
 
 def rebuild_producers(
@@ -31,10 +35,10 @@ def rebuild_producers(
     end_offset: int,
     wall_ms: int,
 ) -> None:
-    """Set `producers` to what they were before `end_offset`: newest snapshot, then the headers
-    behind it.
+    """Restore `producers` to the state at `end_offset`.
 
-    What cannot be read is passed over with an error line: whoever reads it is told as well.
+    Load the newest snapshot and then replay the batch headers after it. Unreadable parts of the log
+    are skipped with an error in the broker's log. A client that fetches them gets an error too.
     """
     found = snapshots.load(producers, end_offset, wall_ms)
     start = log_start_offset if found is None else max(found, log_start_offset)
@@ -59,11 +63,12 @@ def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset:
 
 
 def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> list[CachedBatch]:
-    """What a producer sent in its epoch before the first batch that is known of it, oldest first.
+    """Return the producer's batches that precede its oldest cached batch, oldest first.
 
-    When a whole cluster stops, batches that nobody could replicate any more are in the log and
-    unanswered: their producer sends all of them again, and all but the last would be out of
-    sequence. Empty when they lie too far back, or cannot be read.
+    When a whole cluster stops, the log can contain several unacknowledged batches of one producer.
+    The producer resends all of them, and without this lookup all but the last would be rejected as
+    out of sequence. Only batches of the current producer epoch are returned. The result is empty if
+    they are too far back or unreadable.
     """
     if not producer.batches:
         return []
@@ -71,7 +76,8 @@ def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> lis
     at = index_of_segment(segments, end_offset - 1)
     found = ProducerStates(0)
     try:
-        for segment in segments[max(0, at - 1) : at + 1]:  # a roll may lie between them
+        # The batches may span a segment boundary.
+        for segment in segments[max(0, at - 1) : at + 1]:
             for _, header in segment.headers(_search_position(segment, end_offset)):
                 if header.base_offset >= end_offset:
                     break
@@ -88,7 +94,7 @@ def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> lis
 
 
 def _search_position(segment: Segment, end_offset: int) -> int:
-    """Position of the batch from which on this segment is looked through."""
+    """Return the position in the segment at which the search for earlier batches starts."""
     index = segment.index
     nearest = bisect_left(index.offsets, end_offset - segment.base_offset)
     return index.positions[nearest - _INDEX_ENTRIES_BACK] if nearest > _INDEX_ENTRIES_BACK else 0

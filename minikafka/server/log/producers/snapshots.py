@@ -1,12 +1,15 @@
-"""`.snapshot`: producer state before an offset, written at each roll and at a clean stop.
+"""Reads and writes `.snapshot` files, which store the producer state at an offset.
+
+A snapshot is written at each segment roll and at a clean shutdown, in Kafka's ProducerSnapshot
+format:
 
     int16 version 1 · uint32 CRC-32C of all that follows · int32 count · count × 46 bytes:
     int64 producer id · int16 epoch · int32 last sequence · int64 last offset · int32 offset delta
     · int64 timestamp · int32 coordinator epoch · int64 first offset of the open transaction
 
-Only a producer's last data batch is kept; those before it are in the log (`recovery`). The
-name is the first offset not covered. One is kept per segment base, plus the newest. Schema:
-ProducerSnapshot.
+Only each producer's last data batch is stored. The `recovery` module finds earlier batches in the
+log. The file name is the first offset that the snapshot does not cover. The log keeps the snapshot
+at each segment's base offset, and the newest snapshot.
 """
 
 import logging
@@ -31,7 +34,7 @@ SUFFIX = ".snapshot"
 
 
 def encode_snapshot(entries: Iterable[ProducerState]) -> bytes:
-    """The file content for these producers."""
+    """Encode the given producer states as the contents of a snapshot file."""
     parts = []
     for entry in entries:
         if entry.batches:
@@ -54,7 +57,7 @@ def encode_snapshot(entries: Iterable[ProducerState]) -> bytes:
 
 
 def decode_snapshot(data: bytes) -> list[ProducerState]:
-    """The producers of a snapshot; ValueError if it is damaged."""
+    """Decode the producer states in a snapshot file. Raises `ValueError` if the file is corrupt."""
     try:
         version, crc = _PREFIX.unpack_from(data)
         (count,) = _COUNT.unpack_from(data, _PREFIX.size)
@@ -94,7 +97,7 @@ def _entry(
 
 
 class ProducerSnapshots:
-    """The snapshot files of one log: `offsets` are those on disk, ascending."""
+    """The producer snapshot files of one log. `offsets` lists their offsets in ascending order."""
 
     __slots__ = ("_directory", "_disk", "offsets")
 
@@ -104,11 +107,11 @@ class ProducerSnapshots:
         self.offsets = sorted(offsets)
 
     def path(self, offset: int) -> str:
-        """The file of the state before `offset`."""
+        """Return the path of the snapshot for `offset`."""
         return f"{self._directory}/{offset:020d}{SUFFIX}"
 
     def write(self, offset: int, producers: ProducerStates) -> str:
-        """Write the state before `offset`; returns the path, which is not flushed yet."""
+        """Write a snapshot for `offset` and return its path. The file is not flushed."""
         path = self.path(offset)
         self._disk.replace(path, encode_snapshot(producers.entries.values()))
         if offset not in self.offsets:
@@ -117,9 +120,9 @@ class ProducerSnapshots:
         return path
 
     def load(self, producers: ProducerStates, limit: int, wall_ms: int) -> int | None:
-        """Load the newest readable snapshot not beyond `limit`; its offset, None without one.
+        """Load the newest valid snapshot at or below `limit`. Return its offset, or None.
 
-        A damaged one is removed, and the one before it taken.
+        Corrupt snapshots are deleted and skipped.
         """
         for offset in [offset for offset in reversed(self.offsets) if offset <= limit]:
             path = self.path(offset)
@@ -135,18 +138,18 @@ class ProducerSnapshots:
         return None
 
     def delete_above(self, offset: int) -> None:
-        """The log was truncated to `offset`: later snapshots know batches that are gone."""
+        """Delete the snapshots above `offset`, which describe batches that were truncated."""
         for found in [found for found in self.offsets if found > offset]:
             self._remove(found)
 
     def keep_only(self, segment_bases: Iterable[int]) -> None:
-        """Remove all but those at a segment's base and the newest."""
+        """Delete all snapshots except the newest and those at a segment's base offset."""
         wanted = {*segment_bases, *self.offsets[-1:]}
         for found in [found for found in self.offsets if found not in wanted]:
             self._remove(found)
 
     def delete_below(self, offset: int) -> None:
-        """Segments below `offset` are gone: so are their snapshots, except the newest."""
+        """Delete the snapshots below `offset`, but always keep the newest snapshot."""
         for found in [found for found in self.offsets[:-1] if found < offset]:
             self._remove(found)
 

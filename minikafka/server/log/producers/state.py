@@ -1,14 +1,15 @@
-"""What a log knows of its producers: sequences, duplicates, open and aborted transactions.
+"""Tracks the producers of a partition, to detect duplicates and to follow transactions.
 
-An idempotent producer numbers its records; the log keeps, for each producer id, its epoch and its
-last five batches. A batch that repeats one of them is answered with the old offset, the next one in
-sequence is appended, anything else is refused (KIP-98). Transactional batches open a transaction
-that a marker, a control batch, ends: `unstable_transactions`. The first of them needs the word of
-the transaction coordinator: `verification_state`.
+An idempotent producer numbers its records. For each producer id, the log keeps the epoch and the
+last five batches. A batch that repeats one of those gets the original offset in its response. The
+next batch in sequence is appended, and any other batch is rejected (KIP-98).
 
-The state follows from the log alone. Leader and followers update it with every batch appended, and
-a restart rebuilds it from a snapshot and the batch headers behind it. A snapshot has only the last
-batch of each producer; those before it are looked for in the log when one seems to be sent again.
+A transactional batch opens a transaction, and a marker ends it (see `unstable_transactions`). The
+transaction coordinator must confirm the first batch of each transaction (see `verification_state`).
+
+The state is derived entirely from the log. Leaders and followers update it on every append, and a
+restart rebuilds it from a snapshot and the later batch headers. A snapshot has only the last batch
+of each producer, so earlier batches are looked up in the log when a batch appears to be a retry.
 """
 
 from collections.abc import Callable, Iterable
@@ -25,24 +26,24 @@ from minikafka.server.log.producers.unstable_transactions import (
 from minikafka.server.log.producers.verification_state import VerificationState
 
 _WINDOW = 5
-"""Batches kept of a producer: as many as clients may have in flight."""
+"""The number of batches cached per producer, which is the most a client may have in flight."""
 
 _MAX_SEQUENCE = 2**31 - 1
 
 
 class DuplicateBatch(NamedTuple):
-    """The first copy of a batch that was sent again: where it lies, and its timestamp (ms)."""
+    """The base offset and timestamp (ms) of the original batch that a producer has sent again."""
 
     base_offset: int
     timestamp: int
 
 
 class ProducerStates:
-    """All producers of one partition, and its transactions. Offsets of updates ascend.
+    """The state of all producers and transactions in a partition. Updates must be in offset order.
 
-    `entries` maps producer id to state and may be read by describers. `earlier_batches`, where
-    there is a log, finds what a producer sent before the first batch that is known of it, oldest
-    first.
+    `entries` maps producer ids to their states, and other modules may read it. The log sets
+    `earlier_batches` to a function that returns a producer's batches before its oldest cached
+    batch, oldest first.
     """
 
     __slots__ = ("_verifications", "earlier_batches", "entries", "expiration_ms", "transactions")
@@ -57,12 +58,12 @@ class ProducerStates:
     def __len__(self) -> int:
         return len(self.entries)
 
-    # -- what a leader asks before it appends -----------------------------------------------------
+    # -- checks on the leader before an append ----------------------------------------------------
 
     def begin_verification(
         self, header: BatchHeader, *, supports_epoch_bump: bool, wall_ms: int
     ) -> VerificationState | None:
-        """The `verification_guard` for a client's transactional batch."""
+        """Return the `verification_guard` for a transactional batch from a client."""
         return self.verification_guard(
             header.producer_id,
             header.producer_epoch,
@@ -80,8 +81,9 @@ class ProducerStates:
         supports_epoch_bump: bool,
         wall_ms: int,
     ) -> VerificationState | None:
-        """What `check_guard` wants to see once the coordinator has agreed; None if the transaction
-        is open here already.
+        """Return the guard to pass to `check_guard` after the coordinator confirms the transaction.
+
+        Return None if the transaction is already open in this partition and needs no verification.
         """
         if self.is_in_transaction(producer_id, epoch):
             return None
@@ -95,12 +97,15 @@ class ProducerStates:
         return state
 
     def is_in_transaction(self, producer_id: int, epoch: int) -> bool:
-        """Whether the producer has an open transaction here, in this epoch."""
+        """Return whether the producer has an open transaction in this partition with this epoch."""
         entry = self.entries.get(producer_id)
         return entry is not None and entry.epoch == epoch and entry.transaction_first_offset >= 0
 
     def check_guard(self, producer_id: int, epoch: int, guard: VerificationState | None) -> None:
-        """Raises KafkaError 47, 48 if the transaction has ended since `verification_guard`."""
+        """Check that the transaction has not ended since `verification_guard` was called.
+
+        Raises `INVALID_PRODUCER_EPOCH` or `INVALID_TXN_STATE` if it has ended.
+        """
         if self.is_in_transaction(producer_id, epoch):
             return
         self.check_epoch(producer_id, epoch)
@@ -110,11 +115,11 @@ class ProducerStates:
             )
 
     def check_transaction(self, header: BatchHeader, verified: VerificationState | None) -> None:
-        """Judge a transactional batch by its transaction.
+        """Check that a transactional batch belongs to an ongoing transaction.
 
-        `verified` is what `begin_verification` gave before the coordinator agreed.
-        Raises KafkaError 47, 48 when the transaction is not known to be open, 45 when others should
-        come before.
+        `verified` is the guard that `begin_verification` returned. Raises `INVALID_PRODUCER_EPOCH`
+        or `INVALID_TXN_STATE` if the transaction is not known to be open, and
+        `OUT_OF_ORDER_SEQUENCE_NUMBER` if a batch with a lower sequence number must come first.
         """
         producer = header.producer_id, header.producer_epoch
         self.check_guard(*producer, verified)
@@ -129,11 +134,12 @@ class ProducerStates:
             )
 
     def check(self, header: BatchHeader) -> DuplicateBatch | None:
-        """Judge a client's batch: None = append it, a duplicate = answer with the first copy.
+        """Check a client's batch. Return the original if it is a duplicate, or None to append it.
 
-        Raises KafkaError 47 for an older epoch, 45 for a sequence that is not the next, 48 for a
-        plain batch of a producer whose transaction is open. An unknown producer id may start with
-        any sequence: its past may have been deleted.
+        Raises `INVALID_PRODUCER_EPOCH` for an old epoch, `OUT_OF_ORDER_SEQUENCE_NUMBER` for an
+        unexpected sequence number, and `INVALID_TXN_STATE` for a non-transactional batch during a
+        transaction. An unknown producer may start with any sequence number, because its earlier
+        records may have been deleted.
         """
         entry = self.entries.get(header.producer_id)
         if entry is None:
@@ -167,7 +173,10 @@ class ProducerStates:
         return None
 
     def check_epoch(self, producer_id: int, epoch: int) -> None:
-        """Judge the epoch alone, for what brokers write. Raises KafkaError 47 for an older one."""
+        """Raise `INVALID_PRODUCER_EPOCH` if `epoch` is older than the producer's current epoch.
+
+        This is the only check for batches that the broker writes itself.
+        """
         entry = self.entries.get(producer_id)
         if entry is not None and epoch < entry.epoch:
             raise KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH)
@@ -175,10 +184,11 @@ class ProducerStates:
     def check_marker(
         self, producer_id: int, epoch: int, coordinator_epoch: int, transaction_version: int = 0
     ) -> None:
-        """Judge a transaction coordinator's marker.
+        """Check a transaction marker from the coordinator before it is appended.
 
-        Raises KafkaError 47 for an older producer epoch, and from transaction version 2 on for that
-        of the open transaction, whose marker has the next one; 52 for an older coordinator.
+        Raises `INVALID_PRODUCER_EPOCH` for an old producer epoch. From transaction version 2 on,
+        the marker must have a higher epoch than the open transaction. Raises
+        `TRANSACTION_COORDINATOR_FENCED` for an old coordinator epoch.
         """
         if epoch < 0:
             raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)
@@ -191,15 +201,15 @@ class ProducerStates:
         if coordinator_epoch < entry.coordinator_epoch:
             raise KafkaError(ErrorCode.TRANSACTION_COORDINATOR_FENCED)
 
-    # -- what every append does -------------------------------------------------------------------
+    # -- updates after each append ----------------------------------------------------------------
 
     def update(
         self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None = None
     ) -> CompletedTransaction | None:
-        """Take in a batch appended at `base_offset`; the transaction it ended, if it did.
+        """Update the state for a batch appended at `base_offset`. Return the transaction it ended.
 
-        `marker` is the content of a control batch; without it (cleaned away, or no end marker) a
-        control batch changes nothing.
+        Return None if the batch did not end a transaction. `marker` is the transaction marker in a
+        control batch. A control batch without a marker does not change the producer's state.
         """
         producer_id = header.producer_id
         if producer_id < 0:
@@ -240,7 +250,7 @@ class ProducerStates:
     def _end(
         self, header: BatchHeader, offset: int, marker: EndTransactionMarker
     ) -> CompletedTransaction | None:
-        """Append of an end marker: the epoch it carries, and the end of what was open."""
+        """Apply a transaction marker: adopt its epoch and complete the open transaction, if any."""
         producer_id = header.producer_id
         entry = self.entries.get(producer_id)
         if entry is None:
@@ -256,17 +266,17 @@ class ProducerStates:
         self.transactions.end(completed)
         return completed
 
-    # -- the life of the state --------------------------------------------------------------------
+    # -- expiry and loading -----------------------------------------------------------------------
 
     def is_expired(self, entry: ProducerState, wall_ms: int) -> bool:
-        """Whether a producer may be forgotten: silent for long and not inside a transaction."""
+        """Return whether a producer has been idle too long and has no open transaction."""
         return (
             entry.transaction_first_offset < 0
             and wall_ms - entry.last_timestamp >= self.expiration_ms
         )
 
     def expire(self, wall_ms: int) -> int:
-        """Forget expired producers; returns how many."""
+        """Remove the expired producers and return how many were removed."""
         gone = [
             producer_id
             for producer_id, entry in self.entries.items()
@@ -280,7 +290,7 @@ class ProducerStates:
         return len(gone)
 
     def load(self, entries: Iterable[ProducerState], wall_ms: int) -> None:
-        """Start from a snapshot's entries; expired ones are left behind."""
+        """Replace the state with the entries of a snapshot, skipping expired producers."""
         self.clear()
         for entry in entries:
             if not self.is_expired(entry, wall_ms):
@@ -290,14 +300,13 @@ class ProducerStates:
             self.transactions.begin(entry.transaction_first_offset, entry.producer_id)
 
     def clear(self) -> None:
-        """Forget everything."""
         self.entries.clear()
         self.transactions.clear()
         self._verifications.clear()
 
 
 def follows(last_sequence: int, first_sequence: int) -> bool:
-    """Whether a batch starting with `first_sequence` is the next; 2^31-1 is followed by 0."""
+    """Return whether `first_sequence` directly follows `last_sequence`. 0 follows 2^31-1."""
     return first_sequence == last_sequence + 1 or (
         first_sequence == 0 and last_sequence == _MAX_SEQUENCE
     )

@@ -1,6 +1,7 @@
-"""Which transactions keep read-committed consumers back: open ones, and those that may become so.
+"""Tracks the transactions that consumers with `read_committed` isolation must wait for.
 
-The first offset of the oldest one is the last stable offset (KIP-98).
+A transaction is unstable while it is open or its marker is not yet below the high watermark. The
+first offset of the oldest unstable transaction is the last stable offset (KIP-98).
 """
 
 from typing import NamedTuple
@@ -9,7 +10,7 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 
 
 class CompletedTransaction(NamedTuple):
-    """A transaction that a marker has ended; `last_offset` is the marker's."""
+    """A transaction that has been committed or aborted. `last_offset` is its marker's offset."""
 
     producer_id: int
     first_offset: int
@@ -18,27 +19,27 @@ class CompletedTransaction(NamedTuple):
 
 
 class UnstableTransactions:
-    """The transactions of one partition. They begin in the order of their first offsets."""
+    """The unstable transactions of one partition. They must be added in order of first offset."""
 
     __slots__ = ("ended", "open")
 
     def __init__(self) -> None:
-        # First offset → producer id.
+        # Maps the first offset of each open transaction to its producer id.
         self.open: dict[int, int] = {}
-        # First offset → offset of the marker, until the high watermark has passed that.
+        # Maps first offsets to marker offsets, until the high watermark passes the marker.
         self.ended: dict[int, int] = {}
 
     def begin(self, first_offset: int, producer_id: int) -> None:
-        """A producer has written its first record."""
+        """Record that a producer has started a transaction at `first_offset`."""
         self.open[first_offset] = producer_id
 
     def end(self, transaction: CompletedTransaction) -> None:
-        """Its marker is in the log."""
+        """Record that the transaction's marker has been appended."""
         self.open.pop(transaction.first_offset, None)
         self.ended[transaction.first_offset] = transaction.last_offset
 
     def first_offset(self, high_watermark: int) -> int | None:
-        """Where the oldest one begins; None if all have ended below the high watermark."""
+        """Return the first offset of the oldest unstable transaction, or None if there is none."""
         if self.ended:
             self.ended = {
                 first: last for first, last in self.ended.items() if last >= high_watermark
@@ -47,9 +48,10 @@ class UnstableTransactions:
         return min(firsts + list(self.ended), default=None)
 
     def aborted_entry(self, transaction: CompletedTransaction) -> AbortedTransaction:
-        """The transaction index entry of an aborted transaction that has just ended.
+        """Build the transaction index entry for a transaction that was just aborted.
 
-        Its last stable offset is the next open transaction's first, or the one after the marker.
+        The entry's last stable offset is the first offset of the oldest open transaction, or else
+        the offset after the marker.
         """
         stable = next(iter(self.open)) if self.open else transaction.last_offset + 1
         return AbortedTransaction(
@@ -57,10 +59,9 @@ class UnstableTransactions:
         )
 
     def forget_ended_below(self, log_start_offset: int) -> None:
-        """The log start offset moved: what ended below it bounds nobody."""
+        """Drop the completed transactions whose markers are below the new log start offset."""
         self.ended = {first: last for first, last in self.ended.items() if last >= log_start_offset}
 
     def clear(self) -> None:
-        """Forget everything."""
         self.open.clear()
         self.ended.clear()

@@ -1,12 +1,12 @@
-"""The verification of a transaction that a producer begins in this partition (KIP-890)."""
+"""Tracks a new transaction while the leader verifies it with the coordinator (KIP-890)."""
 
 
 class VerificationState:
-    """From the question to the coordinator until the transaction's first batch, or its marker.
+    """A pending verification, which lasts until the transaction's first batch or its marker.
 
-    The object itself is the guard: a batch is appended only with the one that is known by then, so
-    that none slips in whose transaction has ended since the coordinator was asked.
-    `supports_epoch_bump`: each transaction of this producer has an epoch of its own.
+    The object itself serves as a guard. A batch is appended only if its guard is still the current
+    one, which rejects batches whose transaction ended after the coordinator was asked.
+    `supports_epoch_bump` is true if the producer uses a new epoch for each transaction.
     """
 
     __slots__ = ("lowest_sequence", "producer_epoch", "supports_epoch_bump", "wall_ms")
@@ -20,7 +20,7 @@ class VerificationState:
         self.wall_ms = wall_ms
 
     def update(self, producer_epoch: int, sequence: int, *, supports_epoch_bump: bool) -> None:
-        """Another batch wants to be the first: no sequence above the lowest one may be."""
+        """Record another batch that awaits verification, and track the lowest sequence number."""
         if producer_epoch < self.producer_epoch:
             return
         if producer_epoch > self.producer_epoch or sequence < self.lowest_sequence:
@@ -29,10 +29,11 @@ class VerificationState:
         self.supports_epoch_bump = supports_epoch_bump
 
     def outlives(self, producer_epoch: int, *, is_marker: bool) -> bool:
-        """Whether an appended batch of this epoch belongs to an earlier transaction.
+        """Return whether this verification stays valid after a batch with this epoch is appended.
 
-        With transaction version 2 a marker carries the epoch of the *next* transaction, which the
-        producer may begin while the marker is still on its way.
+        That is the case if the batch belongs to an earlier transaction. With transaction version 2,
+        a marker carries the epoch of the next transaction, which the producer may start before the
+        marker arrives.
         """
         if is_marker and self.supports_epoch_bump:
             return producer_epoch <= self.producer_epoch

@@ -1,1 +1,1 @@
-"""A follower's side of replication: its fetchers, their sessions, truncation."""
+"""The follower side of replication: replica fetchers, their fetch sessions and log truncation."""

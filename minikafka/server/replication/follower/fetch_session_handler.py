@@ -1,7 +1,8 @@
-"""The follower's side of a fetch session (KIP-227): what the next request to one leader names.
+"""The follower side of a fetch session (KIP-227), which builds incremental Fetch requests.
 
-That is only what has changed since the last one: a new end of a log, which also acknowledges what
-lies before it, a partition that is new, and one that is not fetched any more.
+Each request lists only the changes since the previous request: added partitions, removed
+partitions, and new log end offsets. A new log end offset also acknowledges all earlier records to
+the leader.
 """
 
 from __future__ import annotations
@@ -28,39 +29,39 @@ if TYPE_CHECKING:
 
 
 class FetchSessionHandler:
-    """The fetch session with one leader; `partitions` are those to be fetched in it."""
+    """A follower's fetch session with one leader. `partitions` holds the partitions to fetch."""
 
     __slots__ = ("_changed", "_epoch", "_in_session", "_session_id", "partitions")
 
     def __init__(self) -> None:
         self.partitions: dict[PartitionKey, PartitionFetchState] = {}
         self._changed: dict[PartitionKey, PartitionFetchState] = {}
-        # What the leader's session holds; False for those that it has yet to forget.
+        # These are the partitions in the leader's session. False marks those to be removed from it.
         self._in_session: dict[PartitionKey, bool] = {}
         self._session_id = NO_SESSION
         self._epoch = INITIAL_EPOCH
 
     def add(self, fetch_state: PartitionFetchState) -> None:
-        """Fetch a partition from where its log ends now."""
+        """Add or update a partition, so that the next request fetches from its log end offset."""
         self.partitions[fetch_state.key] = self._changed[fetch_state.key] = fetch_state
 
     def remove(self, key: PartitionKey) -> None:
-        """Fetch a partition no more."""
+        """Stop fetching a partition."""
         self.partitions.pop(key, None)
         self._changed.pop(key, None)
         if key in self._in_session:
             self._in_session[key] = False
 
     def reset(self) -> None:
-        """The connection or the session is lost: the next request names every partition."""
+        """Discard the session after it was lost, so that the next request lists all partitions."""
         self._in_session = {}
         self._session_id = NO_SESSION
         self._epoch = INITIAL_EPOCH
 
     def fill(self, request: FetchRequest, max_bytes: int) -> None:
-        """Name in `request`, which must be sent, what has changed since the last one.
+        """Add the session's changes to `request`. The caller must then send that request.
 
-        `max_bytes` is the limit for each partition that does not want more.
+        `max_bytes` is the size limit per partition, unless a partition's `wanted_bytes` is larger.
         """
         request.session_id = self._session_id
         request.session_epoch = self._epoch
@@ -73,7 +74,8 @@ class FetchSessionHandler:
             log, topic = partition.log, topics.get(key[0])
             if topic is None:
                 topic = topics[key[0]] = FetchTopic(topic_id=partition.topic_id, partitions=[])
-            wanted = FetchPartition()  # filled in, which is faster than keywords
+            # Assigning the fields is faster than passing keyword arguments.
+            wanted = FetchPartition()
             wanted.partition = partition.index
             wanted.current_leader_epoch = fetch_state.leader_epoch
             wanted.fetch_offset = log.log_end_offset
@@ -90,9 +92,10 @@ class FetchSessionHandler:
             request.forgotten_topics_data = _by_topic(forgotten)
 
     def handle_response(self, response: FetchResponse) -> None:
-        """Go on in the session of this answer."""
+        """Update the session id and epoch from the leader's response."""
         if response.error_code or response.session_id == NO_SESSION:
-            # Without a session (the leader has no room for one) every request names everything.
+            # Without a session, for example if the leader's cache is full, send a full request
+            # next.
             self.reset()
         else:
             self._session_id = response.session_id

@@ -1,11 +1,12 @@
-"""One replica fetcher: fetches some partitions from one leader's broker, again and again.
+"""A replica fetcher, which continuously copies a set of partitions from one leader.
 
-The next fetch of a partition acknowledges what the last one has brought. So it leaves when the
-records are in the log, and on disk where the topic is flushed record by record (`flush.messages`).
+Each fetch acknowledges the records from the previous response. It is therefore sent only after
+those records are in the log, and flushed if `flush.messages` requires that. Batches are appended
+unchanged, because the leader has already assigned their offsets and epochs.
 
-Batches are appended as they came: the leader has given them offsets and epochs. Where the two logs
-differ, the follower truncates its own (`truncation`). After an error a partition pauses, outside of
-the fetch session. Who leads it is only ever learned from the metadata.
+If the logs have diverged, the follower truncates its own log (see `truncation`). After an error, a
+partition is removed from the fetch session for a backoff period. The follower learns about leader
+changes only from the cluster metadata.
 """
 
 from __future__ import annotations
@@ -45,11 +46,12 @@ logger = logging.getLogger("minikafka.replicas")
 
 _OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
 _RETRY_MS = 20
-"""The first pause after an error: most often the leader hears of its role a moment later."""
+"""The initial backoff after an error. It is short because the leader often just lags the metadata.
+"""
 
 
 class ReplicaFetcher:
-    """Fetches from the broker `leader_id` as long as there are partitions to fetch."""
+    """Replicates partitions from the broker `leader_id`. Its task runs while it has partitions."""
 
     def __init__(self, leader_id: int, number: int, context: FetcherContext) -> None:
         settings = context.settings
@@ -60,8 +62,8 @@ class ReplicaFetcher:
         self._leader = LeaderEndpoint(leader_id, self._client_id, context)
         self._may_raise_limit = "replica.fetch.max.bytes" not in settings.originals
         self._session = self._leader.session
-        # All partitions. Each is in the session, or among those that must be truncated or flushed
-        # before, or among those that pause.
+        # Each partition is also in the fetch session, in `_unprepared` (it must be truncated or
+        # flushed first), or in `_paused`.
         self._partitions: dict[PartitionKey, PartitionFetchState] = {}
         self._unprepared: dict[PartitionKey, PartitionFetchState] = {}
         self._paused: dict[PartitionKey, PartitionFetchState] = {}
@@ -69,7 +71,7 @@ class ReplicaFetcher:
         self._is_running = False
 
     def add_partition(self, partition: Partition) -> None:
-        """Fetch a partition in its present leader epoch from now on."""
+        """Start fetching a partition in its current leader epoch."""
         self.remove_partition(partition)
         fetch_state = PartitionFetchState(partition)
         self._partitions[fetch_state.key] = self._unprepared[fetch_state.key] = fetch_state
@@ -79,7 +81,7 @@ class ReplicaFetcher:
             self._context.scope.spawn(self._run(), f"fetch from broker {self._leader_id}")
 
     def remove_partition(self, partition: Partition) -> None:
-        """Fetch a partition no more."""
+        """Stop fetching a partition."""
         key = (partition.topic_id.int, partition.index)
         fetch_state = self._partitions.pop(key, None)
         if fetch_state is not None:
@@ -90,7 +92,7 @@ class ReplicaFetcher:
             self._wake.set()
 
     def leader_broker_changed(self) -> None:
-        """The leader's broker may be somewhere else, or be back: try at once."""
+        """Retry immediately, because the leader's broker may have restarted or moved."""
         self._leader.disconnect_if_restarted()
         self._wake.set()
 
@@ -110,7 +112,7 @@ class ReplicaFetcher:
             self._leader.disconnect()
 
     async def _fetch_once(self) -> None:
-        """Send one fetch and append what it brings. Raises ChannelError."""
+        """Send one Fetch request and process its response. Raises `ChannelError` on failure."""
         await self._prepare()
         self._resume()
         self._throttle()
@@ -138,7 +140,7 @@ class ReplicaFetcher:
                     await self._process(fetch_state, data)
 
     async def _sleep(self, seconds: float | None) -> None:
-        """Wait until something changes, at most so long."""
+        """Sleep until the fetcher is woken, for at most `seconds`. None means no timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
@@ -147,7 +149,7 @@ class ReplicaFetcher:
     # -- before a fetch -----------------------------------------------------------------------
 
     async def _prepare(self) -> None:
-        """Truncate and flush what must be, so that a fetch may acknowledge it."""
+        """Truncate and flush logs as needed, before the next fetch acknowledges their contents."""
         for key, fetch_state in list(self._unprepared.items()):
             if not fetch_state.is_current:
                 continue
@@ -157,7 +159,7 @@ class ReplicaFetcher:
                 if not fetch_state.has_truncated_unknown:
                     fetch_state.has_truncated_unknown = True
                     if log.leader_epochs.latest == NO_EPOCH and log.log_end_offset:
-                        # Without epochs the leader cannot tell which of these records it has.
+                        # Without leader epochs, the leader cannot detect a divergence.
                         await truncate(self._context, fetch_state, partition.high_watermark)
                 partition.flush_if_due()
                 if partition.flush_to > log.recovery_point:
@@ -166,7 +168,8 @@ class ReplicaFetcher:
                     fetch_state.has_new_start = False
                     await self._context.log_manager.keep_log_starts([partition])
             except OSError as error:
-                if partition.log is log:  # else it has been moved to another directory
+                # Ignore the error if the log has moved to another directory.
+                if partition.log is log:
                     self._storage_failed(fetch_state, error)
                 continue
             if not fetch_state.is_removed:
@@ -174,7 +177,7 @@ class ReplicaFetcher:
                 self._session.add(fetch_state)
 
     def _resume(self) -> None:
-        """Fetch again what has paused long enough."""
+        """Return the partitions whose pause has ended to the fetch session."""
         now_ms = loop_time_ms()
         for key, fetch_state in list(self._paused.items()):
             if fetch_state.resume_ms <= now_ms:
@@ -182,7 +185,7 @@ class ReplicaFetcher:
                 self._session.add(fetch_state)
 
     def _throttle(self) -> None:
-        """Let throttled partitions that are not in sync pause while their quota is exceeded."""
+        """Pause the throttled partitions that are not in sync while the quota is exceeded."""
         now_ms = loop_time_ms()
         wait_ms = self._context.quota.throttle_time_ms(now_ms)
         if not wait_ms:
@@ -194,7 +197,7 @@ class ReplicaFetcher:
                 self._paused[key] = fetch_state
 
     def _until_resumed_s(self) -> float | None:
-        """Seconds until the first partition has paused long enough; None when none pauses."""
+        """Return the seconds until the next paused partition resumes, or None if none is paused."""
         if not self._paused:
             return None
         first_ms = min(fetch_state.resume_ms for fetch_state in self._paused.values())
@@ -203,7 +206,7 @@ class ReplicaFetcher:
     # -- after a fetch ------------------------------------------------------------------------
 
     async def _process(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Do what the answer for one partition asks for. Raises ChannelError."""
+        """Handle the leader's response for one partition. Raises `ChannelError` on failure."""
         context, diverging = self._context, data.diverging_epoch
         try:
             if data.error_code == _OUT_OF_RANGE:
@@ -225,7 +228,10 @@ class ReplicaFetcher:
             self._pause(fetch_state)
 
     async def _append(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append what has come; first make the log fit for it, where it has to be. OSError."""
+        """Append the fetched records, first allowing gaps or restarting the log if they require it.
+
+        Raises `OSError` if the disk fails.
+        """
         while fetch_state.is_current:
             try:
                 self._append_now(fetch_state, data)
@@ -236,10 +242,11 @@ class ReplicaFetcher:
                 await truncate_fully_and_start_at(self._context, fetch_state, found.base_offset)
 
     def _append_now(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append records, and follow the leader's high watermark and log start offset.
+        """Append the fetched records, and adopt the leader's high watermark and log start offset.
 
-        Raises OSError; before anything is done OffsetGapError if offsets are missing for the first
-        time, BatchAroundStartError if the first batch of an empty log begins before its start.
+        Raises `OSError` if the disk fails. Two other exceptions are raised before anything is
+        written: `OffsetGapError` at the log's first offset gap, and `BatchAroundStartError` if the
+        log is empty and the first batch begins before the log start offset.
         """
         context, partition = self._context, fetch_state.partition
         log = partition.log
@@ -269,7 +276,7 @@ class ReplicaFetcher:
             self._fetch_next(fetch_state)
 
     def _fetch_next(self, fetch_state: PartitionFetchState) -> None:
-        """The log has changed: fetch from its new end, once what that acknowledges is on disk."""
+        """Schedule a fetch from the new log end offset, after a flush if one is required."""
         if fetch_state.is_removed:
             return
         if fetch_state.partition.flushes or fetch_state.has_new_start:
@@ -286,15 +293,16 @@ class ReplicaFetcher:
         self._paused[fetch_state.key] = fetch_state
 
     def _log_error(self, fetch_state: PartitionFetchState, code: ErrorCode) -> None:
-        """Log the first error in a row."""
+        """Log an error from the leader, unless the previous fetch of this partition also failed."""
         if fetch_state.failures == 0:
-            # An election changes many partitions at a time, and is no news.
+            # Leader elections are routine and affect many partitions, so log those errors at debug
+            # level.
             level = logging.DEBUG if code.refreshes_metadata else logging.INFO
             partition, leader_id = fetch_state.partition, self._leader_id
             logger.log(level, "%r: leader %d answers %s", partition, leader_id, code.name)
 
     def _storage_failed(self, fetch_state: PartitionFetchState, error: OSError) -> None:
-        """The log cannot be written: its directory is offline now, or full."""
+        """Report a failed write to the replica manager and pause the partition."""
         self._context.storage_failed(fetch_state.partition, error)
         if not fetch_state.is_removed:
             self._unprepared.pop(fetch_state.key, None)

@@ -1,4 +1,4 @@
-"""What the replica fetchers of a broker share."""
+"""The dependencies that all replica fetchers of a broker share."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from minikafka.server.settings.broker import BrokerSettings
 
 
 class FetcherContext(NamedTuple):
-    """The parts of the broker that replica fetchers work with.
+    """The broker components that replica fetchers use.
 
-    `storage_failed` is told when a log cannot be written, `quota` counts what is fetched for
-    throttled replicas, `broker_epoch` returns this broker's.
+    `storage_failed` is called when a log cannot be written. `quota` counts the bytes fetched for
+    throttled replicas. `broker_epoch` returns this broker's current epoch.
     """
 
     settings: BrokerSettings

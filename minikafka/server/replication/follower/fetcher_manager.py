@@ -1,7 +1,8 @@
-"""Which partition this broker fetches from which leader, over which connection.
+"""Assigns the partitions that this broker follows to replica fetchers.
 
-There are `num.replica.fetchers` connections to each broker that leads partitions followed here, and
-each partition has its place on one of them. Roles and leaders come from the metadata alone.
+There are up to `num.replica.fetchers` fetchers per leader broker, each with its own connection.
+Each partition is assigned to one of them. Roles and leaders are taken only from the cluster
+metadata.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class ReplicaFetcherManager:
-    """The replica fetchers of one broker; `quota` bounds what they fetch for throttled replicas."""
+    """Manages a broker's replica fetchers. `quota` limits the fetch rate of throttled replicas."""
 
     def __init__(self, settings: BrokerSettings) -> None:
         self.quota = ReplicationQuota(
@@ -28,27 +29,27 @@ class ReplicaFetcherManager:
         )
         self._fetcher_count = settings.num_replica_fetchers
         self._context: FetcherContext | None = None
-        # By leader and number.
+        # The key is (leader id, fetcher number).
         self._fetchers: dict[tuple[int, int], ReplicaFetcher] = {}
-        # Which fetcher has a partition, and in which leader epoch.
+        # Maps each partition to its fetcher and the leader epoch in which it was assigned.
         self._assigned: dict[Partition, tuple[ReplicaFetcher, int]] = {}
         self._followed_before_start: dict[Partition, None] = {}
 
     def start(self, context: FetcherContext) -> None:
-        """Fetch from now on."""
+        """Start fetching all partitions that this broker follows."""
         self._context = context
         for partition in self._followed_before_start:
             self.role_changed(partition)
         self._followed_before_start.clear()
 
     def stop(self) -> None:
-        """Fetch nothing more; the fetchers' tasks end with their scope."""
+        """Stop fetching all partitions. The fetchers' tasks are cancelled with their scope."""
         for partition in list(self._assigned):
             self._remove(partition)
         self._context = None
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Take another throttled rate, and another number of fetchers."""
+        """Apply changes to the follower throttle rate and to `num.replica.fetchers`."""
         self.quota.limit = settings.follower_replication_throttled_rate
         if settings.num_replica_fetchers != self._fetcher_count:
             self._fetcher_count = settings.num_replica_fetchers
@@ -56,7 +57,7 @@ class ReplicaFetcherManager:
                 self.role_changed(partition)
 
     def role_changed(self, partition: Partition) -> None:
-        """A partition has taken the role that the metadata give it, or has left this broker."""
+        """Start, stop or reassign fetching after a partition's role changed or it was removed."""
         is_followed = (
             not partition.retired and not partition.is_leader and partition.leader != NO_LEADER
         )
@@ -77,12 +78,12 @@ class ReplicaFetcherManager:
             fetcher.add_partition(partition)
 
     def log_replaced(self, partition: Partition) -> None:
-        """A replica has its log in another directory: what was about to happen to it is void."""
+        """Restart fetching a partition whose log has moved, and discard responses in flight."""
         self._remove(partition)
         self.role_changed(partition)
 
     def publish(self, delta: MetadataDelta) -> None:
-        """Brokers have come or gone, or have moved."""
+        """Notify the fetchers whose leader's broker registration changed in this update."""
         for (leader_id, _), fetcher in self._fetchers.items():
             if leader_id in delta.changed_brokers:
                 fetcher.leader_broker_changed()

@@ -1,4 +1,4 @@
-"""A follower's connection to the broker that leads, with the requests that it sends there."""
+"""A follower's connection to a leader, over which it sends Fetch and ListOffsets requests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _RESTARTED = "the broker has registered anew"
 
 
 class LeaderEndpoint:
-    """One connection to one leader's broker, and the fetch session on it."""
+    """A connection to a leader's broker, together with the fetch session on that connection."""
 
     def __init__(self, leader_id: int, client_id: str, context: FetcherContext) -> None:
         self._leader_id = leader_id
@@ -38,12 +38,15 @@ class LeaderEndpoint:
         self.session = FetchSessionHandler()
         self._channel: Channel | None = None
         self._connector = Connector(context.channel_builder.open)
-        # Of the process at the other end.
+        # This is the leader's broker epoch at the time of connecting.
         self._broker_epoch = -1
         self._is_unreachable = False
 
     async def connect(self) -> bool:
-        """Connect unless that is done; False while the metadata know no address. ConnectFailed."""
+        """Connect to the leader if necessary. Return False if the metadata has no address for it.
+
+        Raises `ConnectFailed` if the leader is unreachable.
+        """
         if self._channel is not None:
             return True
         context = self._context
@@ -70,15 +73,16 @@ class LeaderEndpoint:
         return True
 
     def disconnect(self) -> None:
-        """Close the connection; the next request begins a new session."""
+        """Close the connection. The next request starts a new fetch session."""
         channel, self._channel = self._channel, None
         if channel is not None:
             channel.close()
         self.session.reset()
 
     def disconnect_if_restarted(self) -> None:
-        """End the connection, or the attempt at one, if the broker has registered anew: a process
-        that lost its power does not even close connections.
+        """Close the connection or cancel the attempt to connect if the leader has restarted.
+
+        This is necessary because a machine that loses power does not close its connections.
         """
         broker = self._context.image.brokers.get(self._leader_id)
         if broker is not None and broker.epoch != self._broker_epoch:
@@ -87,7 +91,7 @@ class LeaderEndpoint:
                 self._channel.close(_RESTARTED)
 
     async def fetch(self, max_wait_ms: int) -> FetchResponse:
-        """Fetch the partitions of the session. ChannelError."""
+        """Fetch the partitions in the session. Raises `ChannelError` on network errors."""
         channel, settings = self._channel, self._context.settings
         assert channel is not None
         request = FetchRequest(
@@ -106,7 +110,10 @@ class LeaderEndpoint:
         return response
 
     async def list_offset(self, fetch_state: PartitionFetchState, timestamp: int) -> int | None:
-        """The leader's offset for `timestamp`, None if it answers an error. ChannelError."""
+        """Ask the leader for the offset at `timestamp`. Return None if it responds with an error.
+
+        Raises `ChannelError` on network errors.
+        """
         assert self._channel is not None
         partition = fetch_state.partition
         wanted = ListOffsetsPartition(

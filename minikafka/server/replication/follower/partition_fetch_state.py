@@ -1,4 +1,4 @@
-"""One partition that a follower fetches from its leader: where from, and since when it may."""
+"""The state that a replica fetcher keeps for each partition that it fetches."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ if TYPE_CHECKING:
     from minikafka.server.replication.partition import Partition
 
 PartitionKey = tuple[int, int]
-"""Topic id, as a number, which hashes fast, and partition index."""
+"""A (topic id, partition index) pair. The id is an int, which hashes faster than a UUID."""
 _BATCHES = 4
 _MAX_WANTED_BYTES = 4 << 20
 
 
 class PartitionFetchState:
-    """A partition that this broker follows, in one leader epoch.
+    """The fetch state of a partition that this broker follows, for one leader epoch.
 
-    `is_requested` says whether a request has named it. After an error the partition is not
-    fetched until `resume_ms` (loop time).
+    `is_requested` is true once a request has included the partition. After an error, the partition
+    is not fetched until `resume_ms` on the event loop's clock.
     """
 
     __slots__ = (
@@ -41,15 +41,15 @@ class PartitionFetchState:
         self.is_requested = False
         # Whether uncommitted records that have no leader epoch have been removed.
         self.has_truncated_unknown = False
-        # Whether records were deleted, which the next fetch would acknowledge.
+        # Whether the log start offset has advanced and must be flushed before the next fetch.
         self.has_new_start = False
-        # Whether the last answer brought the log up to the leader's high watermark.
+        # Whether the log reached the leader's high watermark with the last response.
         self.is_in_sync = False
-        # Whether it is fetched no more, or by another fetcher.
+        # Whether the partition has been removed from its fetcher.
         self.is_removed = False
         self.failures = 0
         self.resume_ms = 0
-        # Raises the limit of the next fetch, for large batches.
+        # This raises the size limit of the next fetch if the partition has large batches.
         self.wanted_bytes = 0
 
     def __repr__(self) -> str:
@@ -67,22 +67,23 @@ class PartitionFetchState:
         )
 
     def expect_batches_of(self, size_bytes: int) -> None:
-        """Ask for several such batches at a time, unless a throttle must dose them (ADR 25)."""
+        """Raise the fetch limit to several batches of this size, unless throttled (ADR 25)."""
         partition = self.partition
         leaders = partition.log.settings.leader_replication_throttled_replicas
         is_throttled = partition.throttled_as_follower or leaders
         self.wanted_bytes = 0 if is_throttled else min(_BATCHES * size_bytes, _MAX_WANTED_BYTES)
 
     def pause(self, now_ms: int, first_ms: int, longest_ms: int) -> None:
-        """Do not fetch it for a while, which doubles with every failure in a row."""
+        """Pause fetching, with a backoff that doubles after each consecutive failure."""
         self.resume_ms = now_ms + min(longest_ms, first_ms << min(self.failures, 20))
         self.failures += 1
 
     def truncation_offset(self, epoch: int, end_offset: int) -> int:
-        """Where to truncate the log when the leader's `epoch` ended at `end_offset` (KIP-101).
+        """Return the offset to truncate to, if the leader's `epoch` ended at `end_offset`
+        (KIP-101).
 
-        Without that epoch here it is the end of our newest earlier one, and the next fetch compares
-        again from there.
+        If the follower does not have that epoch, return the end of its newest earlier epoch. The
+        next fetch then compares the logs again.
         """
         log = self.partition.log
         own_epoch, own_end_offset = log.end_offset_for_epoch(epoch)

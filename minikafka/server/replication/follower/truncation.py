@@ -1,9 +1,9 @@
-"""A follower truncates its log where it differs from its leader's.
+"""Truncates a follower's log to the point where it diverges from the leader's log.
 
-Records that the leader does not have were never committed, unless the leader was elected without
-having been in sync. The response to a fetch has the epoch and offset from which the two logs differ
-(KIP-595). When the follower's log ends outside of the leader's, the leader is first asked for its
-start and end.
+Records that the leader lacks were never committed, except after an unclean leader election. The
+leader's fetch response reports the epoch and offset at which the logs diverge (KIP-595). If the
+follower's log end is outside the leader's log, the follower first asks for the leader's start and
+end offsets.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ LATEST_TIMESTAMP, EARLIEST_TIMESTAMP = -1, -2
 async def truncate_to_divergence(
     context: FetcherContext, fetch_state: PartitionFetchState, diverging: EpochEndOffset
 ) -> bool:
-    """Truncate to where the leader's log begins to differ; False if that changed nothing."""
+    """Truncate the log to the point of divergence. Return False if the log did not change."""
     before = _end_of(fetch_state.partition.log)
     offset = fetch_state.truncation_offset(diverging.epoch, diverging.end_offset)
     await truncate(context, fetch_state, offset)
@@ -36,7 +36,7 @@ async def truncate_to_divergence(
 
 
 async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, offset: int) -> None:
-    """Let the log end at `offset`, and the high watermark not lie behind it. OSError."""
+    """Truncate the log to `offset` and lower the high watermark to match. Raises `OSError`."""
     partition = fetch_state.partition
     before = partition.log.log_end_offset
     await _directory_of(context, partition).truncate_log(
@@ -51,7 +51,7 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
 async def truncate_fully_and_start_at(
     context: FetcherContext, fetch_state: PartitionFetchState, offset: int
 ) -> None:
-    """Empty the log and let it start at `offset`. OSError."""
+    """Delete all data in the log and restart it at `offset`. Raises `OSError`."""
     partition = fetch_state.partition
     await _directory_of(context, partition).truncate_log_fully(
         partition.topic, partition.index, offset, lambda: fetch_state.is_current
@@ -62,8 +62,10 @@ async def truncate_fully_and_start_at(
 
 
 async def allow_gaps(context: FetcherContext, partition: Partition) -> None:
-    """The leader's log is compacted: note on disk, before the first of its gaps is copied, that
-    recovery must not take missing offsets for damage. OSError.
+    """Record durably that the log may have offset gaps, because the leader's log is compacted.
+
+    Call this before appending the first gap, so that recovery does not treat the gap as damage.
+    Raises `OSError` if the disk fails.
     """
     await _directory_of(context, partition).cleaner_offsets.record_gaps(partition.log)
 
@@ -71,9 +73,11 @@ async def allow_gaps(context: FetcherContext, partition: Partition) -> None:
 async def handle_offset_out_of_range(
     context: FetcherContext, fetch_state: PartitionFetchState, leader: LeaderEndpoint
 ) -> bool:
-    """Go on at the end of the leader's log if ours is longer, at its start if ours ends before.
+    """Bring the follower's log end offset back into the range of the leader's log.
 
-    False if neither is so, or not any more. ChannelError, OSError.
+    If the follower is ahead, truncate to the leader's end offset. If it is behind the leader's
+    start offset, restart the log there. Return False if neither applies. Raises `ChannelError` or
+    `OSError`.
     """
     end_offset = fetch_state.partition.log.log_end_offset
     leader_end = await leader.list_offset(fetch_state, LATEST_TIMESTAMP)
@@ -81,7 +85,7 @@ async def handle_offset_out_of_range(
     if leader_end is None or leader_start is None or not fetch_state.is_current:
         return False
     if leader_end < end_offset:
-        # The leader was elected without having been in sync.
+        # This happens after an unclean leader election.
         await truncate(context, fetch_state, leader_end)
         return True
     if leader_start > end_offset:
@@ -97,5 +101,5 @@ def _directory_of(context: FetcherContext, partition: Partition) -> LogDirectory
 
 
 def _end_of(log: PartitionLog) -> tuple[int, int, int]:
-    """What a fetch says of its log."""
+    """Return the end offset, latest epoch and start offset that a fetch reports for this log."""
     return log.log_end_offset, log.leader_epochs.latest, log.log_start_offset

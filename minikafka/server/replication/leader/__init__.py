@@ -1,1 +1,1 @@
-"""A leader's side of replication: where its followers are, and which of them are in sync."""
+"""The leader side of replication: tracks the followers' progress and maintains the ISR."""

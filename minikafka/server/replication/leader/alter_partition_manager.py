@@ -1,7 +1,7 @@
-"""Proposes changes of ISRs to the controller (AlterPartition, KIP-497).
+"""Sends proposed ISR changes to the controller in AlterPartition requests (KIP-497).
 
-All that have come up go in one request, and there is one request at a time. A change that nobody
-has answered is proposed again, until it is answered or outdated.
+All queued changes are sent in one request, and only one request is in flight at a time. A change is
+retried until the controller decides it or it becomes outdated.
 """
 
 from __future__ import annotations
@@ -34,21 +34,21 @@ logger = logging.getLogger("minikafka.replicas")
 _ALTER_PARTITION_VERSION = 3
 _RETRY_MS, _RETRY_MAX_MS = 20, 200
 _LOGGED_CHANGES = 5
-"""How many changes of one request the log names."""
+"""The maximum number of ISR changes per request that are listed in the log message."""
 
 
 class Controller(Protocol):
-    """The way to the active controller."""
+    """The interface for sending requests to the active controller."""
 
     async def handle(self, request: Message, version: int, client_id: str | None) -> Message:
-        """Decide `request`; raises `KafkaError` when it is refused as a whole."""
+        """Send a request and return the response. Raises `KafkaError` if the request fails."""
         ...
 
 
 class AlterPartitionManager:
-    """The ISR changes of one broker on their way to the controller.
+    """Queues the ISR changes of one broker and sends them to the controller.
 
-    `on_answer` takes what the controller says of one change, and returns what that means.
+    `on_answer` receives the controller's response to each change and returns its `Outcome`.
     """
 
     def __init__(
@@ -65,30 +65,30 @@ class AlterPartitionManager:
     def start(
         self, controller: Controller, broker_epoch: Callable[[], int], scope: Scope, random: Random
     ) -> None:
-        """Take changes from now on; `broker_epoch` returns this broker's."""
+        """Start accepting ISR changes. `broker_epoch` returns this broker's current epoch."""
         self._controller = controller
         self._broker_epoch = broker_epoch
         self._scope = scope
         self._backoff = Backoff(random, _RETRY_MS, _RETRY_MAX_MS)
 
     def stop(self) -> None:
-        """Propose nothing more."""
+        """Stop sending ISR changes to the controller."""
         self._controller = None
 
     @property
     def is_running(self) -> bool:
-        """Whether changes can be submitted."""
+        """Whether the manager has been started and accepts ISR changes."""
         return self._controller is not None
 
     def submit(self, change: IsrChange) -> None:
-        """Propose a change with the next request."""
+        """Queue an ISR change for the next AlterPartition request."""
         self._unsent[change.partition] = change
         if not self._is_sending:
             self._is_sending = True
             self._scope.spawn(self._send_all(), "alter partitions")
 
     async def _send_all(self) -> None:
-        """Send requests until every change is answered or outdated."""
+        """Send AlterPartition requests until every queued change is decided or outdated."""
         try:
             while self._controller is not None:
                 changes = [change for change in self._unsent.values() if change.is_pending]
@@ -112,7 +112,7 @@ class AlterPartitionManager:
             self._is_sending = False
 
     async def _send(self, controller: Controller, changes: list[IsrChange]) -> list[IsrChange]:
-        """One request; returns the changes to propose again. Raises `KafkaError`."""
+        """Send one request and return the changes to retry. Raises `KafkaError` if it fails."""
         broker_epoch = self._broker_epoch()
         topics: dict[UUID, AlterPartitionRequestTopicData] = {}
         for change in changes:
@@ -144,7 +144,7 @@ class AlterPartitionManager:
 
 
 def _summary(changes: list[IsrChange]) -> str:
-    """The first few changes, and how many more go with the same request."""
+    """Describe the first few ISR changes of a request for the log, and count the rest."""
     named = [
         f"{change.partition.name} as {sorted(change.isr)} instead of {sorted(change.partition.isr)}"
         for change in changes[:_LOGGED_CHANGES]

@@ -1,9 +1,10 @@
-"""How long the fetches of followers may wait on this broker for new records (ADR 11).
+"""Shortens the wait of follower fetches while a follower has new partitions to add (ADR 11).
 
-A follower has one fetch at a time on its way to a leader's broker, which waits there while there is
-nothing new. A partition that it begins to follow can only be named in the next one. So a leader
-*expects* every follower that has not fetched a partition yet in its leader epoch: meanwhile that
-follower's fetches wait for a moment only, and those that wait already are answered at once.
+A follower has one fetch in flight per fetcher, and the leader holds that fetch until there is new
+data. The follower can add a new partition only in its next fetch. The leader therefore marks a
+follower as *expected* until the follower has fetched each of its partitions in the current leader
+epoch. The pending fetches of an expected follower are completed immediately, and its new fetches
+wait only briefly.
 """
 
 from __future__ import annotations
@@ -19,22 +20,24 @@ if TYPE_CHECKING:
     from minikafka.server.replication.purgatory import Purgatory
 
 EXPECTED_FOR_MS = 5000
-"""Then a follower is expected no more: its log directory may have failed."""
+"""The time after which the leader stops expecting a follower, whose log directory may have failed.
+"""
 EXPECTED_WAIT_MS = 20
-"""How long the fetches of an expected follower wait at most."""
+"""The maximum time that a fetch from an expected follower waits for data."""
 
 
 class FollowerFetchWaits:
-    """The fetches of followers that wait on this broker, and the followers that it expects."""
+    """Tracks the waiting fetches of followers, and the followers that have not fetched yet."""
 
     def __init__(self, purgatory: Purgatory) -> None:
         self._purgatory = purgatory
-        # Follower -> the partitions for which it is expected -> until when (loop time).
+        # Maps each follower to its expected partitions, and each partition to a deadline in loop
+        # time.
         self._expected: dict[int, dict[Partition, int]] = {}
         self._waiting: dict[int, dict[DelayedOperation, None]] = {}
 
     def role_changed(self, partition: Partition) -> None:
-        """Expect the followers of a partition that is led here, and nobody for any other."""
+        """Mark a partition's followers as expected if this broker leads it, else unmark them."""
         if not partition.is_leader:
             for partitions in self._expected.values():
                 partitions.pop(partition, None)
@@ -46,13 +49,13 @@ class FollowerFetchWaits:
                 self._expire_now(follower.replica_id)
 
     def fetched(self, partition: Partition, replica_id: int) -> None:
-        """A follower has fetched a partition in its leader epoch."""
+        """Record that a follower has fetched a partition in the current leader epoch."""
         expected = self._expected.get(replica_id)
         if expected:
             expected.pop(partition, None)
 
     def add(self, replica_id: int, fetch: DelayedOperation, wait_ms: int) -> int:
-        """A follower's fetch waits for records, for `wait_ms` if it may; returns how long."""
+        """Register a waiting follower fetch, and return how long it may wait, at most `wait_ms`."""
         waiting = self._waiting.get(replica_id)
         if waiting is None:
             waiting = self._waiting[replica_id] = {}
@@ -62,7 +65,7 @@ class FollowerFetchWaits:
         return self.max_wait_ms(replica_id, wait_ms)
 
     def max_wait_ms(self, replica_id: int, wanted_ms: int) -> int:
-        """How long a follower's fetch may wait that would wait for `wanted_ms`."""
+        """Return `wanted_ms`, or a shorter wait if the follower is expected for some partition."""
         expected = self._expected.get(replica_id)
         if not expected:
             return wanted_ms
@@ -75,11 +78,13 @@ class FollowerFetchWaits:
         return wanted_ms
 
     def remove(self, replica_id: int, fetch: DelayedOperation) -> None:
-        """It waits no more."""
+        """Unregister a follower fetch that has stopped waiting."""
         self._waiting.get(replica_id, {}).pop(fetch, None)
 
     def expire_now(self, partition: Partition) -> None:
-        """Answer the followers of a partition: they learn of its new log start offset."""
+        """Complete the waiting fetches of a partition's followers, so they see its new start
+        offset.
+        """
         for replica_id in partition.followers:
             self._expire_now(replica_id)
 

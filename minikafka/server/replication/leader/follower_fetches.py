@@ -1,7 +1,7 @@
-"""The fetches of followers, as the leader of their partitions takes them.
+"""Processes the fetches of followers on the leader.
 
-The offset from which a follower fetches is the end of its log, so it acknowledges all below. That
-moves the high watermark, and may bring the follower into the ISR.
+A follower fetches from its log end offset, which acknowledges all earlier records. That can advance
+the high watermark and bring the follower into the ISR.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class FollowerFetches:
-    """Who may fetch as a follower, what his fetch acknowledges, and how much he gets (KIP-73)."""
+    """Validates follower fetches, records the followers' progress, and throttles them (KIP-73)."""
 
     def __init__(
         self,
@@ -44,18 +44,19 @@ class FollowerFetches:
         )
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Take another `leader.replication.throttled.rate`."""
+        """Apply a change of `leader.replication.throttled.rate`."""
         self._quota.limit = settings.leader_replication_throttled_rate
 
     def check_replica(
         self, partition: Partition, replica_id: int, broker_epoch: int, leader_epoch: int
     ) -> None:
-        """Refuse who is no follower of the partition, or an earlier process of that broker.
+        """Reject a fetch from a broker that is not a follower, or that has a stale broker epoch.
 
-        `leader_epoch` is the one that the fetch names, -1 for none. Raises `KafkaError` 6, 75.
+        `leader_epoch` is the epoch in the request, or -1 if it has none. Raises
+        `NOT_LEADER_OR_FOLLOWER` or `UNKNOWN_LEADER_EPOCH`.
         """
         if replica_id not in partition.followers:
-            # One that names a leader epoch may know of a reassignment before this broker does.
+            # A follower that sends a leader epoch may have seen a reassignment before this broker.
             raise KafkaError(
                 ErrorCode.NOT_LEADER_OR_FOLLOWER
                 if leader_epoch < 0 or not partition.is_leader
@@ -74,7 +75,7 @@ class FollowerFetches:
         broker_epoch: int,
         log_start_offset: int,
     ) -> None:
-        """A follower fetches from `fetch_offset`: the high watermark and the ISR may change."""
+        """Record a follower's fetch offset, and update the high watermark and the ISR if needed."""
         self._waits.fetched(partition, replica_id)
         high_watermark_moved = partition.follower_fetched(
             replica_id,
@@ -91,7 +92,7 @@ class FollowerFetches:
             self._isr_manager.maybe_expand_isr(partition)
 
     def should_throttle(self, partition: Partition, replica_id: int) -> bool:
-        """Whether a follower gets no records of a partition for now; never one that is in sync."""
+        """Return whether to withhold records from a follower. ISR members are never throttled."""
         return (
             partition.throttled_as_leader
             and replica_id not in partition.isr
@@ -99,11 +100,11 @@ class FollowerFetches:
         )
 
     def record_sent(self, partition: Partition, size: int) -> None:
-        """So many bytes of a partition go to a follower."""
+        """Count `size` bytes sent to a follower against the quota, for a throttled partition."""
         if partition.throttled_as_leader:
             self._quota.record(size, loop_time_ms())
 
     def rack_of(self, broker_id: int) -> str | None:
-        """The rack of a follower's broker, None if that is not alive."""
+        """Return a broker's rack, or None if the broker is fenced or not registered."""
         broker = self._image.brokers.get(broker_id)
         return None if broker is None or broker.fenced else broker.rack

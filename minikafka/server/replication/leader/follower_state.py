@@ -1,8 +1,8 @@
-"""What a leader knows of one follower (Kafka's ReplicaState): its log end offset, and its lag.
+"""The leader's view of one follower's log end offset and lag (Kafka: ReplicaState).
 
-A follower fetches from the end of its log. It has *caught up* when that is the end of the leader's
-log, or was at its previous fetch: while a partition is written to, a follower is always a little
-behind.
+A follower fetches from its log end offset. It counts as caught up if that offset has reached the
+leader's log end offset, either now or as of the follower's previous fetch. The second case matters
+because a follower is always slightly behind while producers are writing.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ NEVER_MS = -(2**62)
 
 
 class Follower:
-    """One replica of a partition as its leader sees it, in one leader epoch.
+    """The leader's state for one follower of a partition, during one leader epoch.
 
-    Offsets are -1 until its first fetch, `broker_epoch` also when its fetches name none. Times are
-    the loop's.
+    The offsets are -1 until the follower's first fetch. `broker_epoch` also stays -1 if the fetches
+    do not include it. Times are on the event loop's clock.
     """
 
     __slots__ = (
@@ -43,7 +43,7 @@ class Follower:
         return f"<Follower {self.replica_id} at {self.log_end_offset}>"
 
     def update_fetch_state(self, fetch_offset: int, leader_end_offset: int, now_ms: int) -> None:
-        """It fetches from `fetch_offset`, while the leader's log ends at `leader_end_offset`."""
+        """Record a fetch from `fetch_offset` while the leader's log ends at `leader_end_offset`."""
         if fetch_offset >= leader_end_offset:
             self.last_caught_up_ms = max(self.last_caught_up_ms, now_ms)
         elif 0 <= self.last_fetch_leader_end_offset <= fetch_offset:
@@ -53,7 +53,9 @@ class Follower:
         self.last_fetch_leader_end_offset = leader_end_offset
 
     def is_caught_up(self, leader_end_offset: int, now_ms: int, lag_max_ms: int) -> bool:
-        """Whether it has all records, or had them not longer than `lag_max_ms` ago."""
+        """Return whether the follower has all records now, or had them within the last
+        `lag_max_ms`.
+        """
         return (
             self.log_end_offset == leader_end_offset
             or now_ms - self.last_caught_up_ms <= lag_max_ms
@@ -63,7 +65,9 @@ class Follower:
 def low_watermark(
     log_start_offset: int, followers: Iterable[Follower], is_alive: Callable[[int], bool]
 ) -> int:
-    """The smallest log start offset of the leader and the followers whose brokers are alive; -1
-    while one of these has not fetched."""
+    """Return the smallest log start offset among the leader and its live followers.
+
+    The result is -1 while a live follower has not fetched yet.
+    """
     known = [follower.log_start_offset for follower in followers if is_alive(follower.replica_id)]
     return min([log_start_offset, *known])

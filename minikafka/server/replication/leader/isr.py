@@ -1,12 +1,12 @@
-"""The rules of the ISR: which change a leader proposes, and what the controller's answer means.
+"""The rules for shrinking and expanding the in-sync replica set (ISR) on the leader.
 
-A follower is *removed* when it has not caught up for `replica.lag.time.max.ms`; one that has all
-records never lags, however long ago it fetched. It is *added* when it has reached the high
-watermark and the start of the leader's epoch, and its broker is neither fenced nor shutting down,
-nor an earlier process than the registered one (KIP-841, KIP-903).
+A follower is removed if it has not caught up for `replica.lag.time.max.ms`. A follower that has all
+records never counts as lagging, however long ago it fetched. A follower is added once it has
+reached both the high watermark and the start of the leader's epoch. Its broker must also be
+unfenced, not shutting down, and fetching with its current broker epoch (KIP-841, KIP-903).
 
-A partition has one change at a time on its way. It names the partition epoch that it is based on:
-the controller refuses it when there has been another change since (KIP-497).
+Each partition has at most one pending change. The change includes the partition epoch that it is
+based on, and the controller rejects it if the partition has changed since then (KIP-497).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.partition import Partition
 
 RECOVERED = 0
-"""The leader recovery state once a leader, even one elected uncleanly, goes by its own log."""
+"""The leader recovery state of a leader that is serving, even after an unclean election."""
 
 
 class IsrChange(NamedTuple):
@@ -37,7 +37,7 @@ class IsrChange(NamedTuple):
 
     @property
     def is_pending(self) -> bool:
-        """Whether the partition still waits for the answer to this change."""
+        """Whether the partition is still waiting for the controller to decide this change."""
         partition = self.partition
         return (
             partition.is_leader
@@ -48,7 +48,7 @@ class IsrChange(NamedTuple):
 
 
 class Outcome(Enum):
-    """What the controller's answer means for a proposed change."""
+    """The effect of the controller's response on a proposed ISR change."""
 
     DECIDED = "the ISR is what the answer says"
     RETRY = "it is not known what has happened: propose it again"
@@ -68,7 +68,7 @@ _OUTDATED = (
 
 
 def out_of_sync_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> frozenset[int]:
-    """Members of the ISR, other than the leader, that have fallen behind."""
+    """Return the followers in the ISR that have lagged for more than `lag_max_ms`."""
     end_offset = partition.log.log_end_offset
     return frozenset(
         follower.replica_id
@@ -79,11 +79,11 @@ def out_of_sync_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> 
 
 
 def caught_up_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> frozenset[int]:
-    """Followers outside of the ISR that may be added to it.
+    """Return the followers outside the ISR that qualify for being added to it.
 
-    One that lacks records and has not fetched for `lag_max_ms` was removed for just that. When the
-    high watermark stands still because of another follower, it has reached it all the same, and
-    must not be added again at once.
+    A follower that lacks records and has not fetched for `lag_max_ms` is excluded, because it was
+    removed for that reason. It may still be at the high watermark if another follower is holding
+    the high watermark back.
     """
     end_offset = partition.log.log_end_offset
     least = max(partition.high_watermark, partition.epoch_start_offset)
@@ -98,9 +98,9 @@ def caught_up_replicas(partition: Partition, now_ms: int, lag_max_ms: int) -> fr
 
 
 def update_joining(partition: Partition, now_ms: int, lag_max_ms: int) -> bool:
-    """Work out which followers are about to join the ISR: the high watermark waits for them, too.
+    """Recompute which followers are about to join the ISR. The high watermark waits for them.
 
-    Returns whether the high watermark has moved, because one of them is not waited for any more.
+    Return whether the high watermark advanced because it no longer waits for some follower.
     """
     end_offset = partition.log.log_end_offset
     joining = frozenset(
@@ -119,7 +119,7 @@ def update_joining(partition: Partition, now_ms: int, lag_max_ms: int) -> bool:
 
 
 def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Add the followers that have caught up, unless another change is pending."""
+    """Return an ISR change that adds the caught-up followers, unless another change is pending."""
     if not partition.is_leader or partition.pending_isr is not None:
         return None
     added = caught_up_replicas(partition, now_ms, lag_max_ms)
@@ -127,7 +127,7 @@ def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> Is
 
 
 def prepare_isr_shrink(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Remove the followers that have fallen behind, unless another change is pending."""
+    """Return an ISR change that removes the lagging followers, unless another change is pending."""
     if not partition.is_leader or partition.pending_isr is not None or len(partition.isr) < 2:
         return None
     removed = out_of_sync_replicas(partition, now_ms, lag_max_ms)
@@ -140,9 +140,9 @@ def _propose(partition: Partition, isr: frozenset[int]) -> IsrChange:
 
 
 def to_request(change: IsrChange, own_broker_epoch: int) -> AlterPartitionRequestPartitionData:
-    """The change in an AlterPartition request, with the broker epoch of every member.
+    """Build the AlterPartition entry for an ISR change, with the broker epoch of each member.
 
-    Members go by id, not in the order of the replicas: as from Kafka's leaders, for tools show it.
+    Like Kafka's leaders, sort the members by broker id, because tools display this order.
     """
     partition = change.partition
     epochs = {f.replica_id: f.broker_epoch for f in partition.followers.values()}
@@ -160,7 +160,7 @@ def to_request(change: IsrChange, own_broker_epoch: int) -> AlterPartitionReques
 
 
 def outcome_of(code: ErrorCode) -> Outcome:
-    """What the error code of one partition means for its change."""
+    """Return the outcome of an ISR change, given the error code that the controller returned."""
     if code == ErrorCode.NONE:
         return Outcome.DECIDED
     if code in _REFUSED:
@@ -169,9 +169,9 @@ def outcome_of(code: ErrorCode) -> Outcome:
 
 
 def apply_answer(change: IsrChange, answer: AlterPartitionResponsePartitionData) -> bool:
-    """Take the ISR that the controller has decided; true if the high watermark moved.
+    """Apply the ISR that the controller has accepted. Return whether the high watermark advanced.
 
-    Nothing happens when the metadata have already brought something newer.
+    The response is ignored if the metadata has already delivered a newer state.
     """
     partition = change.partition
     if (

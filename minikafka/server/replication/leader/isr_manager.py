@@ -1,8 +1,9 @@
-"""Keeps the in-sync replicas of the partitions that this broker leads.
+"""Maintains the in-sync replica set (ISR) of each partition that this broker leads.
 
-Whether a follower may join is looked at whenever it fetches, or its broker comes back; whether one
-has fallen behind, every half of `replica.lag.time.max.ms`. The rules are in `isr`; the controller
-decides (`alter_partition_manager`).
+The leader checks whether a follower can join whenever the follower fetches or its broker's
+registration changes. It checks for lagging followers at half the interval
+`replica.lag.time.max.ms`. The rules are in `isr`, and `alter_partition_manager` sends the changes
+to the controller.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ logger = logging.getLogger("minikafka.replicas")
 
 
 class IsrManager:
-    """Who is in sync, for every partition that this broker leads."""
+    """Expands and shrinks the ISRs of the partitions that this broker leads."""
 
     def __init__(
         self, *, settings: BrokerSettings, image: MetadataImage, purgatory: Purgatory
@@ -57,19 +58,19 @@ class IsrManager:
     def start(
         self, controller: Controller, broker_epoch: Callable[[], int], scope: Scope, random: Random
     ) -> None:
-        """Propose changes from now on; `broker_epoch` returns this broker's."""
+        """Start proposing ISR changes. `broker_epoch` returns this broker's current epoch."""
         self._alter_partition.start(controller, broker_epoch, scope, random)
         self._check_all()
 
     def stop(self) -> None:
-        """Propose nothing more."""
+        """Stop checking ISRs and proposing changes."""
         self._alter_partition.stop()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     def role_changed(self, partition: Partition) -> None:
-        """A partition has taken the role that the metadata give it, or has left this broker."""
+        """Start or stop managing a partition's ISR, depending on whether this broker leads it."""
         if partition.is_leader:
             self._leading[partition] = None
             partition.is_eligible = self.is_eligible
@@ -78,22 +79,24 @@ class IsrManager:
             self._leading.pop(partition, None)
 
     def publish(self, delta: MetadataDelta) -> None:
-        """Brokers have come, gone, been fenced or unfenced."""
+        """Recheck the partitions whose followers were registered, removed, fenced or unfenced."""
         if not delta.changed_brokers:
             return
         for partition in self._leading:
             if not delta.changed_brokers.isdisjoint(partition.followers):
                 self.maybe_expand_isr(partition)
-                # DeleteRecords waits for the followers that are alive.
+                # DeleteRecords waits only for live followers, so it may be able to complete now.
                 self._purgatory.deleted(partition)
 
     def is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
-        """Whether a broker may join an ISR, if it is the one with that epoch (-1: any)."""
+        """Return whether a broker is active and has this epoch (-1 matches any), so may join an
+        ISR.
+        """
         broker = self._image.brokers.get(broker_id)
         return broker is not None and broker.is_active and broker_epoch in (NO_EPOCH, broker.epoch)
 
     def maybe_expand_isr(self, partition: Partition) -> None:
-        """Propose to add the followers that have caught up."""
+        """Propose adding the followers that have caught up to the partition's ISR."""
         if len(partition.isr) > len(partition.followers):
             return
         now_ms = loop_time_ms()
@@ -105,7 +108,7 @@ class IsrManager:
                 self._alter_partition.submit(change)
 
     def maybe_shrink_isr(self, partition: Partition) -> None:
-        """Propose to remove the followers that have fallen behind."""
+        """Propose removing the followers that have fallen behind from the partition's ISR."""
         change = prepare_isr_shrink(partition, loop_time_ms(), self._lag_max_ms)
         if change is not None:
             self._alter_partition.submit(change)

@@ -1,7 +1,8 @@
-"""Which replica a consumer should read from (KIP-392).
+"""Selects the replica that a consumer should fetch from, based on its rack (KIP-392).
 
-The leader tells: a member of the ISR that has the offset, in the consumer's rack. Without one, or
-when the leader itself is there, the leader serves.
+The leader redirects the consumer to an in-sync follower in the consumer's rack that has the
+requested offset. If there is no such follower, or the leader is in that rack, the leader serves the
+fetch itself.
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ def nearest_replica(
     client_rack: str,
     rack_of: Callable[[int], str | None],
 ) -> int:
-    """The follower in `client_rack` to read `fetch_offset` from, -1 if it shall be this leader.
+    """Return the id of a follower in `client_rack` to fetch from, or -1 to use the leader.
 
-    `rack_of` is None for brokers that are not alive. Of several the one with the longest log.
+    If several followers qualify, choose the one with the longest log. `rack_of` must return None
+    for brokers that are not alive.
     """
     if not client_rack or rack_of(partition.node_id) == client_rack:
         return NO_PREFERENCE

@@ -1,6 +1,6 @@
-"""What the leader of a partition keeps for share groups (KIP-932).
+"""The state that a partition leader keeps for share groups (KIP-932).
 
-`share_partition` decides who gets which record, on the ranges of `in_flight` and the
-`acknowledgements` of members; `sessions` counts their requests. `log_batches` reads the log for it.
-The hosts are in `services.share`.
+`share_partition` assigns records to members, using the offset ranges of `in_flight` and the
+members' `acknowledgements`. `sessions` tracks the members' share sessions, and `log_batches` reads
+batch headers from the log. The code that drives these classes is in `broker_services.share`.
 """

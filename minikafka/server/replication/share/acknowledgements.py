@@ -1,4 +1,4 @@
-"""What a member says about the records that it holds, in ShareFetch or ShareAcknowledge."""
+"""The record acknowledgements that share consumers send in ShareFetch and ShareAcknowledge."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ if TYPE_CHECKING:
 
 
 class AcknowledgeType(IntEnum):
-    """A gap is an acquired offset without a record; to renew (KIP-1222) is to ask for more time."""
+    """How a share consumer acknowledges a record.
+
+    `GAP` marks an acquired offset that has no record. `RENEW` extends the acquisition lock
+    (KIP-1222).
+    """
 
     GAP = 0
     ACCEPT = 1
@@ -23,7 +27,7 @@ class AcknowledgeType(IntEnum):
 
 
 class AcknowledgementBatch(Protocol):
-    """Offsets, both ends included, with one type for all or one for each."""
+    """Acknowledges an inclusive offset range, with one overall type or one type per offset."""
 
     first_offset: int
     last_offset: int
@@ -31,7 +35,10 @@ class AcknowledgementBatch(Protocol):
 
 
 def validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:
-    """Raises KafkaError 42 unless they ascend and have types that fit; `may_renew` is the flag."""
+    """Raise `INVALID_REQUEST` unless the batches are in ascending order and have valid types.
+
+    `may_renew` is the request's flag that allows `RENEW` acknowledgements.
+    """
     highest_type = AcknowledgeType.RENEW if may_renew else AcknowledgeType.REJECT
     previous = -1
     for batch in batches:
@@ -47,7 +54,7 @@ def validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> Non
 
 
 def runs(batch: AcknowledgementBatch, start_offset: int) -> Iterator[tuple[int, int, int]]:
-    """(first offset, last offset, type) of neighbours with one type, from `start_offset` on."""
+    """Yield (first offset, last offset, type) for each run of one type, from `start_offset` on."""
     first, types = max(batch.first_offset, start_offset), batch.acknowledge_types
     if len(types) == 1:
         yield first, batch.last_offset, types[0]

@@ -1,7 +1,6 @@
-"""The records of a share partition that are in flight, kept as ranges of offsets.
+"""Tracks the in-flight records of a share partition as ranges of offsets (ADR 35).
 
-What is acquired together and acknowledged together is one range from beginning to end, however many
-records it has (ADR 35).
+Records that are acquired and acknowledged together stay in a single range, however many there are.
 """
 
 from __future__ import annotations
@@ -16,7 +15,10 @@ if TYPE_CHECKING:
 
 
 class RecordState(IntEnum):
-    """By the numbers of `__share_group_state`, which never has an acquired record."""
+    """The delivery state of a record, numbered as in `__share_group_state`.
+
+    The `ACQUIRED` state is never stored in that topic.
+    """
 
     AVAILABLE = 0
     ACQUIRED = 1
@@ -28,18 +30,19 @@ FINISHED: Final = (RecordState.ACKNOWLEDGED, RecordState.ARCHIVED)
 
 
 class Delivery(NamedTuple):
-    """How a record has fared; `member_id` and `lock_ends_ms` only while it is acquired."""
+    """The delivery status of a record. `member_id` and `lock_ends_ms` apply only while acquired."""
 
     state: RecordState
     delivery_count: int = 0
     first_acquired: range = range(0)
-    """The offsets with which it first went out: late attempts take a part of so many."""
+    """The offset range in which the record was first delivered. Late retries use a fraction of it.
+    """
     member_id: str = ""
     lock_ends_ms: int = 0
 
 
 class RecordRange(NamedTuple):
-    """Neighbouring records, both ends included, that have fared alike."""
+    """An inclusive range of consecutive offsets that have the same delivery status."""
 
     first_offset: int
     last_offset: int
@@ -47,7 +50,7 @@ class RecordRange(NamedTuple):
 
     @property
     def size(self) -> int:
-        """How many offsets it has."""
+        """The number of offsets in the range."""
         return self.last_offset - self.first_offset + 1
 
 
@@ -55,9 +58,10 @@ _first_offset = attrgetter("first_offset")
 
 
 class InFlightRecords:
-    """`ranges` cover the offsets from `start_offset` to below `end_offset`, in order, without gaps.
+    """The delivery status of the offsets from `start_offset` up to but excluding `end_offset`.
 
-    All below `start_offset` is finished, and nothing from `end_offset` on was ever looked at.
+    `ranges` covers these offsets in order and without gaps. All offsets below `start_offset` are
+    finished, and no offset from `end_offset` on has been delivered.
     """
 
     __slots__ = ("end_offset", "ranges", "start_offset")
@@ -67,22 +71,23 @@ class InFlightRecords:
         self.ranges: list[RecordRange] = []
 
     def extend(self, last_offset: int, delivery: Delivery) -> None:
-        """Take the offsets up to this one in, if they are not in flight yet."""
+        """Extend the tracked offsets up to `last_offset`, with the initial status `delivery`."""
         if last_offset >= self.end_offset:
             self.ranges.append(RecordRange(self.end_offset, last_offset, delivery))
             self.end_offset = last_offset + 1
 
     def between(self, first_offset: int, last_offset: int) -> list[RecordRange]:
-        """The ranges with any of these offsets, which must be in flight."""
+        """Return the ranges that overlap the given offsets, which must be in flight."""
         return self.ranges[slice(*self._indexes(first_offset, last_offset))]
 
     def change(
         self, first_offset: int, last_offset: int, changed: Callable[[RecordRange], Delivery]
     ) -> None:
-        """Give these offsets what `changed` makes of each range of them."""
+        """Update the given offsets, replacing the status of each range with `changed(range)`."""
         ranges = self.ranges
         begin, end = self._indexes(first_offset, last_offset)
-        begin, end = max(0, begin - 1), end + 1  # with the neighbours, which they may join
+        # Include the neighboring ranges, so that equal ranges merge.
+        begin, end = max(0, begin - 1), end + 1
         made: list[RecordRange] = []
         for first, last, delivery in ranges[begin:end]:
             inside = RecordRange(max(first, first_offset), min(last, last_offset), delivery)
@@ -95,7 +100,7 @@ class InFlightRecords:
         ranges[begin:end] = made
 
     def advance(self, at_least: int = 0) -> None:
-        """Move the start to `at_least`, and on over all that is finished."""
+        """Advance the start offset to `at_least`, and then past all finished records."""
         ranges, start, passed = self.ranges, max(self.start_offset, at_least), 0
         for _, last, delivery in ranges:
             if last >= start and delivery.state not in FINISHED:

@@ -1,6 +1,4 @@
-"""The batches of a log that a share fetch can carry: their headers are read as far as they are
-asked for, and their records never.
-"""
+"""Lazily reads the batch headers of a log region for a share fetch, without decoding records."""
 
 from __future__ import annotations
 
@@ -18,14 +16,14 @@ if TYPE_CHECKING:
     from minikafka.server.log.partition_log import PartitionLog
 
 _READ_BYTES: Final = 4096
-"""The headers of many small batches, and little more than one of a large batch."""
+"""The read size for headers. It covers many small batches, and wastes little on a large batch."""
 
 
 class LogBatches:
-    """The `Batches` of a `region` that begins with a whole batch; whoever gave it releases it.
+    """Implements `Batches` for a file region that starts with a complete batch.
 
-    With the `log` those of aborted transactions are kept back. Methods raise OSError, and
-    KafkaError 2 for bytes that are no batch.
+    The caller must release the region. If `log` is given, the batches of aborted transactions are
+    withheld. The methods raise `OSError` if a read fails, and `CORRUPT_MESSAGE` for invalid data.
     """
 
     __slots__ = (
@@ -46,13 +44,13 @@ class LogBatches:
         self._headers: list[BatchHeader] = []
         self._last_offsets: list[int] = []
         self._positions = [0]
-        """Where each batch begins, and the last one ends."""
+        """The start position of each batch, followed by the end position of the last batch."""
         if not self._read_header():
             raise KafkaError(ErrorCode.CORRUPT_MESSAGE)
         self.first_offset = self._headers[0].base_offset
 
     def end_of_batch(self, offset: int) -> int:
-        """The last offset of the first batch that reaches `offset`, or else of the last one."""
+        """Return the last offset of the first batch that reaches `offset`, or of the last batch."""
         last_offsets = self._last_offsets
         while last_offsets[-1] < offset:
             if not self._read_header():
@@ -60,16 +58,16 @@ class LogBatches:
         return last_offsets[bisect_left(last_offsets, offset)]
 
     def borders(self, first_offset: int, last_offset: int) -> list[int]:
-        """Where batches begin behind `first_offset`, up to `last_offset`."""
+        """Return the base offsets of the batches after `first_offset`, up to `last_offset`."""
         headers = self._between(first_offset, last_offset)
         return [each.base_offset for each in headers if each.base_offset > first_offset]
 
     def aborted(self, first_offset: int, last_offset: int) -> Iterator[tuple[int, int]]:
-        """Those of these offsets that are records of aborted transactions; markers are not."""
+        """Yield the ranges of these offsets that hold aborted records, excluding the markers."""
         if self._log is None:
             return
         by_producer: dict[int, list[int]] = {}
-        """Where each one's aborted transactions begin and end, in turns."""
+        """For each producer, the alternating first and last offsets of its aborted transactions."""
         for each in sorted(self._log.reader.aborted_transactions(first_offset, last_offset + 1)):
             by_producer.setdefault(each.producer_id, []).extend(
                 (each.first_offset, each.last_offset)
@@ -80,7 +78,7 @@ class LogBatches:
                 yield max(header.base_offset, first_offset), min(header.last_offset, last_offset)
 
     def narrow_region(self, first_offset: int, last_offset: int) -> None:
-        """Leave in the region only the batches from the one to the other of these offsets."""
+        """Shrink the region to the batches that cover `first_offset` to `last_offset`."""
         begin = self._positions[bisect_left(self._last_offsets, first_offset)]
         end = self._positions[bisect_left(self._last_offsets, last_offset) + 1]
         self._region.position += begin
@@ -92,7 +90,7 @@ class LogBatches:
         return [each for each in self._headers[begin:end] if each.base_offset <= last_offset]
 
     def _read_header(self) -> bool:
-        """False if the region has no further whole batch."""
+        """Read the next batch header. Return False if the region has no further complete batch."""
         position, region = self._positions[-1], self._region
         if position + HEADER_BYTES > region.size:
             return False

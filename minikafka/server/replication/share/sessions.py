@@ -1,7 +1,7 @@
-"""Share sessions (KIP-932): one for each member of a share group that fetches from this broker.
+"""Share sessions (KIP-932). Each share group member that fetches from this broker has one.
 
-A session knows the member's partitions, and counts its ShareFetch and ShareAcknowledge requests by
-one epoch. It lasts as long as the connection that has opened it.
+A session stores the member's partitions. Its ShareFetch and ShareAcknowledge requests share one
+epoch counter. The session ends when the connection that opened it closes.
 """
 
 from __future__ import annotations
@@ -20,10 +20,12 @@ _LOOK_AT_ALL_MS: Final = 1000
 
 
 class ShareSession:
-    """`partitions` has, for each that it names, the share partition that was found, or None.
+    """The state of one share group member's session on this broker.
 
-    Only `candidates` may have something to tell, the first of them first. `unanswered` have been in
-    no response yet. `waiting` is its fetch in the purgatory.
+    `partitions` maps each partition in the session to its share partition, or to None if that has
+    not been looked up. `candidates` lists the partitions that may have something to return, in the
+    order in which they are checked. `unanswered` lists the partitions that have not appeared in a
+    response yet. `waiting` is the session's fetch in the purgatory, if any.
     """
 
     __slots__ = (
@@ -52,34 +54,34 @@ class ShareSession:
         self._looked_at_all_ms = 0
 
     def add(self, place: TopicIdPartition) -> None:
-        """Fetch from this partition too."""
+        """Add a partition to the session."""
         if place not in self.partitions:
             self.partitions[place] = self.candidates[place] = self.unanswered[place] = None
 
     def remove(self, place: TopicIdPartition) -> Any:
-        """Fetch from it no more; returns its share partition, if it has one."""
+        """Remove a partition from the session, and return its share partition or None."""
         self.candidates.pop(place, None)
         self.unanswered.pop(place, None)
         return self.partitions.pop(place, None)
 
     def changed(self, place: TopicIdPartition) -> None:
-        """There may be something to acquire."""
+        """Mark a partition as a candidate, because it may have records to acquire."""
         if place in self.partitions:
             self.candidates[place] = None
 
     def move_to_end(self, place: TopicIdPartition) -> None:
-        """It has had its turn."""
+        """Move a partition to the end of the candidates, so that the others are served first."""
         self.candidates[place] = self.candidates.pop(place, None)
 
     def look_at_all_if_due(self, now_ms: int) -> None:
-        """Now and then also at quiet partitions: rights, or a group's offsets, may have changed."""
+        """Periodically make all partitions candidates, as ACLs or group offsets can change."""
         if now_ms - self._looked_at_all_ms >= _LOOK_AT_ALL_MS:
             self._looked_at_all_ms = now_ms
             self.candidates.update(dict.fromkeys(self.partitions))
 
 
 class ShareSessionCache:
-    """Owns at most `capacity` sessions; none is ever evicted."""
+    """A broker's share sessions. It holds at most `capacity` sessions and never evicts any."""
 
     __slots__ = ("_capacity", "sessions")
 
@@ -88,7 +90,10 @@ class ShareSessionCache:
         self.sessions: dict[tuple[str, str], ShareSession] = {}
 
     def add(self, session: ShareSession) -> ShareSession | None:
-        """Returns the member's session before, which it replaces. Raises KafkaError 133."""
+        """Add a session, and return the member's previous session that it replaces, if any.
+
+        Raises `SHARE_SESSION_LIMIT_REACHED` if the cache is full.
+        """
         key = session.group_id, session.member_id
         replaced = self.sessions.get(key)
         if replaced is None and len(self.sessions) >= self._capacity:
@@ -97,7 +102,10 @@ class ShareSessionCache:
         return replaced
 
     def advance(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
-        """The session of a request, which uses its epoch up. Raises KafkaError 122, 123."""
+        """Check a request's session epoch, advance the epoch, and return the session.
+
+        Raises `SHARE_SESSION_NOT_FOUND` or `INVALID_SHARE_SESSION_EPOCH`.
+        """
         if epoch == INITIAL_EPOCH:
             raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH)
         session = self.sessions.get((group_id, member_id))
@@ -109,5 +117,4 @@ class ShareSessionCache:
         return session
 
     def remove(self, session: ShareSession) -> None:
-        """It has ended."""
         del self.sessions[session.group_id, session.member_id]

@@ -1,12 +1,13 @@
-"""One partition as the queue of one share group (KIP-932): who holds which record, and how long.
+"""The state machine that tracks record delivery for one share group and partition (KIP-932).
 
     available ──acquire──▶ acquired ──accept──▶ acknowledged
         ▲                     ├──reject, gap──▶ archived
-        └──release, or the────┘                    ▲
-           lock's end ─────at the delivery limit───┘
+        └──release, or────────┘                    ▲
+           lock timeout ───at the delivery limit───┘
 
-Acquiring is kept in memory alone. Every other change is noted for the share coordinator, and stays
-noted until the host says that it is written. Times are ms of any one clock.
+Acquisitions are kept only in memory. Every other change is queued for the share coordinator until
+the caller confirms that it was written. Times are in milliseconds, and the caller may use any clock
+consistently.
 """
 
 from __future__ import annotations
@@ -31,9 +32,9 @@ if TYPE_CHECKING:
     from minikafka.server.settings.group_configs import DeliveryConfig
 
 StateBatch = tuple[int, int, int, int]
-"""(first offset, last offset, state, delivery count), as the share coordinator keeps them."""
+"""The stored state of an offset range: (first offset, last offset, state, delivery count)."""
 Acquired = tuple[int, int, int]
-"""(first offset, last offset, delivery count)"""
+"""A range of acquired records: (first offset, last offset, delivery count)."""
 
 _AVAILABLE, _ACQUIRED, _ARCHIVED = RecordState.AVAILABLE, RecordState.ACQUIRED, RecordState.ARCHIVED
 _NEVER_ACQUIRED: Final = Delivery(_AVAILABLE)
@@ -41,26 +42,29 @@ _MAX_INT32: Final = 2**31 - 1
 
 
 class Batches(Protocol):
-    """The batches that a fetch can carry, from the one with `next_fetch_offset` on."""
+    """The record batches available to a share fetch, starting at `next_fetch_offset`."""
 
     first_offset: int
 
     def end_of_batch(self, offset: int) -> int:
-        """The last offset of the first batch that reaches `offset`, or else of the last one."""
+        """Return the last offset of the first batch that reaches `offset`, or of the last batch."""
         ...
 
     def borders(self, first_offset: int, last_offset: int) -> Iterable[int]:
-        """Where batches begin behind `first_offset`, up to `last_offset`."""
+        """Return the base offsets of the batches after `first_offset`, up to `last_offset`."""
         ...
 
     def aborted(self, first_offset: int, last_offset: int) -> Iterable[tuple[int, int]]:
-        """Those of these offsets that are kept back, for their transaction was aborted."""
+        """Return the ranges of these offsets that are withheld because they were aborted."""
         ...
 
 
 class Demand(NamedTuple):
-    """What a member asks for. Without `is_record_limit` (KIP-1206) it gets whole batches, in ranges
-    of about `batch_size` records."""
+    """The number of records that a share group member wants to acquire.
+
+    Unless `is_record_limit` is set (KIP-1206), the member gets whole batches, in ranges of about
+    `batch_size` records.
+    """
 
     member_id: str
     max_records: int
@@ -69,7 +73,7 @@ class Demand(NamedTuple):
 
 
 class StateUpdate(NamedTuple):
-    """What the share coordinator is to be told; `change_count` changes have gone into it."""
+    """An update to write to the share coordinator. It covers `change_count` queued changes."""
 
     start_offset: int
     delivery_complete_count: int
@@ -78,9 +82,11 @@ class StateUpdate(NamedTuple):
 
 
 class SharePartition:
-    """Owns the records `in_flight`; `written_start_offset` is the start as last stored.
+    """The delivery state of one partition for one share group.
 
-    `given_up` has what was archived at the delivery limit, until the host takes it out.
+    `in_flight` tracks the records, and `written_start_offset` is the last stored start offset.
+    `given_up` collects the ranges that were archived at the delivery limit, until the caller
+    removes them.
     """
 
     __slots__ = ("_changes", "given_up", "in_flight", "written_start_offset")
@@ -88,7 +94,7 @@ class SharePartition:
     def __init__(
         self, start_offset: int, written_start_offset: int, stored: Iterable[StateBatch] = ()
     ) -> None:
-        """What lies between the `stored` batches is as if it had never been acquired."""
+        """Restore the state from `stored`. Offsets between its batches count as never acquired."""
         self.written_start_offset = written_start_offset
         self.given_up: list[RecordRange] = []
         self._changes: list[StateBatch] = []
@@ -104,7 +110,7 @@ class SharePartition:
     # -- acquiring --------------------------------------------------------------------------------
 
     def next_fetch_offset(self, config: DeliveryConfig) -> int | None:
-        """The lowest offset that may be acquired; None while the window is full."""
+        """Return the lowest offset that can be acquired, or None if the window is full."""
         in_flight = self.in_flight
         for first, _, delivery in in_flight.ranges:
             if delivery.state is _AVAILABLE:
@@ -114,9 +120,12 @@ class SharePartition:
     def acquire(
         self, demand: Demand, batches: Batches, config: DeliveryConfig, now_ms: int
     ) -> list[Acquired]:
-        """Lock the lowest available offsets among `batches`: those given back, then new ones."""
+        """Acquire the lowest available offsets in `batches`, taking released records before new
+        ones.
+        """
         in_flight = self.in_flight
-        self._archive_available(in_flight.start_offset, batches.first_offset - 1)  # compacted away
+        # Compaction has removed these offsets.
+        self._archive_available(in_flight.start_offset, batches.first_offset - 1)
         acquired: list[Acquired] = []
         lock = partial(_lock, demand.member_id, now_ms + config.record_lock_duration_ms, acquired)
         wanted, begun = demand.max_records, None
@@ -132,7 +141,8 @@ class SharePartition:
             wanted -= last - available.first_offset + 1
             if late_size or last < available.last_offset:
                 break
-            # What has gone out together does so again, unless the limit is strict.
+            # Records that were delivered together are redelivered together, unless the limit is
+            # strict.
             begun = None if demand.is_record_limit else offsets or None
         else:
             first, wanted = in_flight.end_offset, min(wanted, self._room(config))
@@ -142,12 +152,14 @@ class SharePartition:
         return acquired
 
     def _room(self, config: DeliveryConfig) -> int:
-        """What is left of the window, in which finished records count too."""
+        """Return the remaining capacity of the in-flight window. Finished records also count."""
         in_flight = self.in_flight
         return config.partition_max_record_locks - (in_flight.end_offset - in_flight.start_offset)
 
     def _admit(self, wanted: int, demand: Demand, batches: Batches) -> int:
-        """Take whole batches with `wanted` new records in flight; the last offset to acquire."""
+        """Add whole batches with `wanted` new records to the window. Return the last offset to
+        acquire.
+        """
         in_flight = self.in_flight
         first = in_flight.end_offset
         last = batches.end_of_batch(first + wanted - 1)
@@ -179,7 +191,7 @@ class SharePartition:
             self.in_flight.advance()
 
     def follow_log_start(self, log_start_offset: int) -> None:
-        """What is deleted from the log counts as finished, whoever holds it."""
+        """Treat the records below the log start offset as finished, even if they are acquired."""
         if log_start_offset > self.in_flight.start_offset:
             self.in_flight.advance(log_start_offset)
 
@@ -192,9 +204,11 @@ class SharePartition:
         config: DeliveryConfig,
         now_ms: int,
     ) -> None:
-        """Apply all of these valid batches, or none; what is below the start offset is ignored.
+        """Apply all of the validated acknowledgements or none. Finished leading offsets are
+        ignored.
 
-        Raises KafkaError 121 (not held by this member, or renewing is off), 42 (never acquired).
+        Raises `INVALID_RECORD_STATE` if the member does not hold a record or renewal is disabled,
+        and `INVALID_REQUEST` if an offset has never been acquired.
         """
         in_flight = self.in_flight
         start = in_flight.start_offset
@@ -237,17 +251,17 @@ class SharePartition:
     # -- locks ------------------------------------------------------------------------------------
 
     def held(self) -> list[RecordRange]:
-        """The records that are acquired."""
+        """Return the ranges of records that are currently acquired."""
         return [each for each in self.in_flight.ranges if each.delivery.state is _ACQUIRED]
 
     def expire_locks(self, config: DeliveryConfig, now_ms: int) -> list[RecordRange]:
-        """Release the records whose lock has ended, and return them."""
+        """Release and return the records whose acquisition lock has expired."""
         ended = [each for each in self.held() if each.delivery.lock_ends_ms <= now_ms]
         self._release(ended, config)
         return ended
 
     def release_member(self, member_id: str, config: DeliveryConfig) -> None:
-        """Release all that a member holds: its session has ended."""
+        """Release all records that a member holds, after its session has ended."""
         self._release([r for r in self.held() if r.delivery.member_id == member_id], config)
 
     def _release(self, held: list[RecordRange], config: DeliveryConfig) -> None:
@@ -261,7 +275,7 @@ class SharePartition:
             self.given_up.append(records)
         return self._note(records, _ARCHIVED if is_last else _AVAILABLE)
 
-    # -- what is to be stored ---------------------------------------------------------------------
+    # -- persistence ------------------------------------------------------------------------------
 
     def _note(self, records: RecordRange, state: RecordState) -> Delivery:
         first, last, delivery = records
@@ -272,11 +286,11 @@ class SharePartition:
 
     @property
     def is_written(self) -> bool:
-        """Whether the share coordinator has every change."""
+        """Whether the share coordinator has stored all changes."""
         return not self._changes and self.written_start_offset == self.in_flight.start_offset
 
     def unwritten(self) -> StateUpdate:
-        """The start offset as it is now, and the changes behind it."""
+        """Return the current start offset and the changes that have not been stored yet."""
         start, ranges = self.in_flight.start_offset, self.in_flight.ranges
         complete = sum(each.size for each in ranges if each.delivery.state in FINISHED)
         batches = [
@@ -287,7 +301,7 @@ class SharePartition:
         return StateUpdate(start, min(complete, _MAX_INT32), batches, len(self._changes))
 
     def written(self, update: StateUpdate) -> None:
-        """The share coordinator has stored what `unwritten` has returned last."""
+        """Record that the share coordinator has stored `update`, the last result of `unwritten`."""
         self.written_start_offset = update.start_offset
         del self._changes[: update.change_count]
 
@@ -303,10 +317,11 @@ def _lock(member_id: str, ends_ms: int, acquired: list[Acquired], records: Recor
 
 
 def _late_attempt_size(delivery: Delivery, limit: int) -> int:
-    """How many records at most go out together, and without others; 0 for an early attempt.
+    """Return the maximum number of records in a late redelivery, or 0 for an early attempt.
 
-    From half the limit on each attempt halves them, and the last has one: so a record that makes
-    its worker fail takes no neighbour along.
+    From half of the delivery limit on, each attempt halves the number of records, and the last
+    attempt has a single record. A record that crashes its consumer therefore does not cause its
+    neighbors to be archived.
     """
     count, threshold = delivery.delivery_count, max(2, (limit + 1) // 2)
     if count < threshold:
@@ -320,7 +335,10 @@ def _late_attempt_size(delivery: Delivery, limit: int) -> int:
 def _last_to_acquire(
     available: RecordRange, wanted: int, late_size: int, demand: Demand, batches: Batches
 ) -> int:
-    """How far a range is taken; below its first offset if the batches end before it."""
+    """Return the last offset to acquire from an available range.
+
+    The result is below the range's first offset if the batches end before the range.
+    """
     first, last, delivery = available
     if late_size:
         last = min(last, first + late_size - 1)

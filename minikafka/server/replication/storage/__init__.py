@@ -1,1 +1,1 @@
-"""The logs of a broker's replicas: where they lie, and flushing, cleaning and moving them."""
+"""Manages the logs of a broker's replicas: placement, flushing, retention, compaction and moves."""

@@ -1,16 +1,17 @@
-"""Replicas whose log must exist, but is in none of the directories that are here.
+"""Tracks replicas whose log should exist but is not in any online log directory.
 
-The directory that the metadata name may not be mounted, may have been left out of `log.dirs`, may
-have been formatted anew or replaced; or it is here, and the log has vanished from it. An empty log
-in its place would be taken for all that there is: acknowledged records would be gone, and their
-offsets given out again. So such a replica stays offline, at every start, until
+The assigned directory may be unmounted, missing from `log.dirs`, reformatted or replaced, or the
+log may have been deleted from it. If the broker created an empty log instead, acknowledged records
+would be lost and their offsets reused. Such a replica therefore stays offline, across restarts,
+until one of these things happens:
 
-- its log is back,
-- another broker leads the partition, from which it can be copied, and no directory is offline, or
-- somebody gives up what it held, by an unclean election that he asks for (ElectLeaders): then the
-  metadata name no directory any more.
+- The log reappears.
+- Another broker leads the partition, so the log can be replicated, and no directory is offline.
+- An operator accepts the data loss by requesting an unclean election (ElectLeaders), which clears
+  the directory assignment in the metadata.
 
-A replica that could still be elected, but has nothing, is reported as LOST before it is copied.
+If the replica is still eligible for election, the broker reports its directory as LOST before
+replicating it again.
 """
 
 from __future__ import annotations
@@ -34,9 +35,7 @@ _SHOWN_COUNT = 5
 
 
 class AbsentLogs:
-    """The absent logs of one broker. `is_complete` says whether all of `log.dirs` are online,
-    `online` by id which are.
-    """
+    """The missing logs of one broker. `online` returns the online log directories by their ids."""
 
     def __init__(
         self, node_id: int, online: Callable[[], dict[UUID, LogDirectory]], log_dirs_count: int
@@ -44,7 +43,7 @@ class AbsentLogs:
         self._node_id = node_id
         self._online = online
         self._log_dirs_count = log_dirs_count
-        # With the directory in which the metadata had the log when it was missed.
+        # Maps each missing log to its assigned directory at the time it was found to be missing.
         self._missed: dict[TopicPartition, UUID | None] = {}
 
     def __contains__(self, key: TopicPartition) -> bool:
@@ -64,10 +63,11 @@ class AbsentLogs:
         found: Collection[TopicPartition],
         being_moved: Collection[TopicPartition] = (),
     ) -> None:
-        """At the start, `found` being the logs that are here: miss those that must exist besides,
-        as those do of which a copy had been begun.
+        """Determine at startup which logs are missing, given the logs that were `found` on disk.
 
-        A replica without a log may also be one that the last process had no time to create.
+        A log must exist if it was being moved or had flushed records, or if its directory is
+        unavailable. Other replicas without a log may simply not have been created before the
+        previous shutdown.
         """
         online = self._online()
         for topic, index, partition in image.partitions():
@@ -97,9 +97,7 @@ class AbsentLogs:
             )
 
     def may_create(self, key: TopicPartition, partition: PartitionImage) -> bool:
-        """Whether the metadata allow an empty log in the place of the one that is missed; then it
-        is missed no more.
-        """
+        """Return whether an empty log may replace a missing log. If so, stop tracking that log."""
         assigned = partition.directory_of(self._node_id)
         is_given_up = assigned == UNASSIGNED != self._missed[key]
         if is_given_up:
@@ -110,8 +108,10 @@ class AbsentLogs:
         return True
 
     def is_lost(self, key: TopicPartition, partition: PartitionImage) -> bool:
-        """Whether the controller must know that nothing is left, since it counts on this replica:
-        to elect others, or to let it be copied.
+        """Return whether to report a missing log to the controller as lost.
+
+        The report lets the controller elect other replicas, and lets this broker replicate the log
+        again.
         """
         if key not in self._missed:
             return False
@@ -126,12 +126,12 @@ class AbsentLogs:
         )
 
     def miss(self, key: TopicPartition, image: MetadataImage) -> None:
-        """The directory of this log has failed."""
+        """Record a log as missing because its directory has failed."""
         partition = image.partition(*key)
         self._missed[key] = None if partition is None else partition.directory_of(self._node_id)
 
     def forget(self, key: TopicPartition) -> None:
-        """The replica is this broker's no more."""
+        """Stop tracking a replica that is no longer assigned to this broker."""
         self._missed.pop(key, None)
 
     def _may_be_copied(self, image: MetadataImage, key: TopicPartition) -> bool:

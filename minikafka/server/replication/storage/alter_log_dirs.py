@@ -1,12 +1,13 @@
-"""Moves replicas to other log directories of this broker while they are in use (KIP-113).
+"""Moves live replicas between the log directories of this broker (KIP-113).
 
-    copy        the log, as it is, into a future log in the other directory
-    report      that directory to the controller, when the copy is nearly complete (KIP-858)
-    replace     the log by its copy, in one turn of the loop, once the metadata name the directory
+1. Copy the log to a future log in the target directory.
+2. When the copy is almost complete, report the target directory to the controller (KIP-858).
+3. When the metadata shows the target directory, replace the log with the copy, without yielding to
+   the event loop.
 
-A crash leaves one whole log in every moment. Before the replacement that is the old one: the copy
-is thrown away at the next start, and the move begins again. After it the metadata tell the new one
-from what may be left of the old one. One replica is copied at a time.
+A crash at any point leaves one complete log. Before the replacement, that is the old log, so the
+next startup discards the copy and restarts the move. After the replacement, the metadata identifies
+which log is current. Only one replica is copied at a time.
 """
 
 from __future__ import annotations
@@ -45,11 +46,11 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.replicas")
 
 _LITTLE_BYTES = 1 << 20
-"""So much may be copied and flushed while everybody else waits."""
+"""The amount of data that may be copied and flushed while the event loop is blocked."""
 
 
 class Replicas(Protocol):
-    """What moves need of the replica manager."""
+    """The part of the replica manager that log directory moves need."""
 
     log_manager: LogManager
     on_misplaced: Callable[[str, int], None]
@@ -62,8 +63,10 @@ class Replicas(Protocol):
 
 
 class FutureReplica:
-    """A replica on its way to `directory`. `is_reported`: it is nearly there, and the controller
-    may count it there.
+    """A replica that is being moved to `directory`.
+
+    `is_reported` is true once the copy is almost complete and the new directory is being reported
+    to the controller.
     """
 
     def __init__(self, partition: Partition, directory: LogDirectory, log: PartitionLog) -> None:
@@ -77,12 +80,12 @@ class FutureReplica:
 
     @property
     def directory_id(self) -> UUID | None:
-        """As the metadata name it."""
+        """The id of the target directory, as used in the cluster metadata."""
         return self.directory.meta.directory_id
 
 
 class ReplicaAlterLogDirsManager:
-    """The moves of one broker."""
+    """Runs the moves of replicas between the log directories of one broker."""
 
     def __init__(
         self,
@@ -103,34 +106,34 @@ class ReplicaAlterLogDirsManager:
         )
 
     def start(self, scope: Scope) -> None:
-        """Take up the moves that the last process did not finish."""
+        """Restart the moves that the previous run did not finish."""
         self._scope = scope
         logs = self._replicas.log_manager
         for key, directory in logs.interrupted_moves.items():
             if directory in logs.online_directories:
-                with suppress(KafkaError):  # it is offline
+                with suppress(KafkaError):  # The replica is offline.
                     self.move(self._replicas.partition(*key), directory)
         logs.interrupted_moves.clear()
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Take another rate at which replicas may be copied."""
+        """Apply a change of `replica.alter.log.dirs.io.max.bytes.per.second`."""
         self._quota.limit = settings.replica_alter_log_dirs_io_max_bytes_per_second
 
     def publish(self, delta: MetadataDelta) -> None:
-        """The metadata may name the directories now that were reported."""
+        """Wake the moves whose partitions changed, because their new directory may be assigned."""
         for key, future in self._futures.items():
             if key in delta.changed_partitions:
                 future.metadata_changed.set()
 
     def future(self, topic: str, index: int) -> FutureReplica | None:
-        """Where a replica is being moved to; None if it stays."""
+        """Return the move in progress for a replica, or None if the replica is not being moved."""
         return self._futures.get((topic, index))
 
     def __iter__(self) -> Iterator[FutureReplica]:
         return iter(list(self._futures.values()))
 
     def move(self, partition: Partition, directory: LogDirectory) -> None:
-        """Begin to move a replica to `directory`; a move to anywhere else is given up. OSError."""
+        """Start moving a replica to `directory`, replacing an earlier move. Raises `OSError`."""
         key = partition.topic, partition.index
         present = self._futures.get(key)
         if present is not None:
@@ -151,7 +154,7 @@ class ReplicaAlterLogDirsManager:
         future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
 
     def cancel(self, topic: str, index: int) -> None:
-        """The replica stays where it is, or is this broker's no more."""
+        """Cancel the move of a replica, if there is one, and discard the copy."""
         future = self._futures.pop((topic, index), None)
         if future is None:
             return
@@ -160,13 +163,13 @@ class ReplicaAlterLogDirsManager:
         self._discard(future)
 
     def directory_failed(self, directory: LogDirectory) -> None:
-        """Nothing can be moved there."""
+        """Cancel all moves into a log directory that has failed."""
         for key, future in list(self._futures.items()):
             if future.directory is directory:
                 self.cancel(*key)
 
     def close(self) -> None:
-        """Leave the copies as they are; the next start takes the moves up."""
+        """Stop all moves at shutdown. The copies stay on disk, so the moves restart later."""
         for future in self:
             if future.task is not None:
                 future.task.cancel()
@@ -211,9 +214,10 @@ class ReplicaAlterLogDirsManager:
             self._discard(future)
 
     async def _copy(self, future: FutureReplica) -> None:
-        """Copy all, and flush it, until little has come meanwhile.
+        """Copy and flush the log in rounds, until a round has little data left to copy.
 
-        How much counts as little grows: a log that is written faster than that is moved, too.
+        The threshold doubles after each round, so that a log with a high write rate is also moved
+        eventually.
         """
         little_bytes = _LITTLE_BYTES
         while True:
@@ -226,7 +230,7 @@ class ReplicaAlterLogDirsManager:
             little_bytes *= 2
 
     async def _copy_to_the_end(self, future: FutureReplica) -> int:
-        """Copy until the end is reached once; how many bytes."""
+        """Copy until the future log has nearly caught up, and return the number of bytes copied."""
         copied_bytes = 0
         while step_bytes := self._copy_step(future):
             copied_bytes += step_bytes
@@ -240,13 +244,13 @@ class ReplicaAlterLogDirsManager:
     def _copy_step(self, future: FutureReplica) -> int:
         source = future.partition.log
         if source.segments.truncation_count != future.truncation_count:
-            # What was cut may have been copied, and replaced by other records.
+            # The source was truncated, so the copy may contain records that no longer exist.
             future.truncation_count = source.segments.truncation_count
             future.log.truncate_fully_and_start_at(source.log_start_offset)
         return copy_next_batches(source, future.log, self._wall_clock.now_ms())
 
     def _replace(self, future: FutureReplica) -> None:
-        """In one turn of the loop: nothing can be appended meanwhile."""
+        """Copy the remaining data and switch to the new log, with no appends in between."""
         while self._copy_step(future):
             pass
         partition, wall_ms = future.partition, self._wall_clock.now_ms()

@@ -1,4 +1,4 @@
-"""How the log cleaner shares the event loop, and the disk, with requests (ADR 22)."""
+"""Limits how much event loop time and disk bandwidth the log cleaner uses (ADR 22)."""
 
 from __future__ import annotations
 
@@ -11,19 +11,27 @@ from minikafka.runtime.tasks import let_loop_poll, yield_to_loop
 MIN_SLICE_NS = 40_000
 MAX_SLICE_NS = 2_000_000
 IDLE_TURN_NS = 60_000
-"""A turn of the loop that takes longer has served somebody."""
+"""An event loop iteration that takes longer than this is assumed to have served a request."""
 OTHERS_PER_SLICE = 4
-"""A slice lasts a quarter of the time that others have just had: the cleaner adds little to a short
-wait, and still gets a fifth of a saturated loop."""
+"""The ratio of the time that other work has just used to the length of the cleaner's next slice.
+
+The cleaner therefore adds little latency, and still gets a fifth of a saturated event loop.
+"""
 QUIET_AFTER_NS = 5_000_000
 QUIET_SLICE_NS = 500_000
-"""While nobody has been served for that long, slices are longer: idle turns cost a tenth."""
+"""The slice length after `QUIET_AFTER_NS` without requests.
+
+With this longer slice, idle event loop iterations take only a tenth of the time.
+"""
 STEPS_PER_SLICE = 500
-"""A bound besides time, for the simulation, where time stands still during a turn of the loop."""
+"""The maximum number of steps per slice.
+
+The simulation needs this limit, because its clock does not advance during an event loop iteration.
+"""
 
 
 class CleanerPace:
-    """Short slices of work, a turn of the loop after each, and at most `bytes_per_s`."""
+    """Splits the cleaner's work into short time slices, and limits its I/O to `bytes_per_s`."""
 
     def __init__(self, bytes_per_s: float = math.inf) -> None:
         self._bytes_per_s = bytes_per_s
@@ -34,17 +42,17 @@ class CleanerPace:
         self._steps = 0
 
     def is_over(self, moved_bytes: int) -> bool:
-        """Whether the slice is used up; asked after each step, which read or wrote so much."""
+        """Account for a step that read or wrote `moved_bytes`. Return whether the slice is over."""
         self._moved_bytes += moved_bytes
         self._steps += 1
         return self._steps >= STEPS_PER_SLICE or self._time_ns() >= self._slice_end
 
     async def rest(self) -> None:
-        """Let the loop turn, and wait longer if the bytes came too fast."""
+        """Yield to the event loop, sleep if the I/O rate is too high, and start the next slice."""
         began = self._time_ns()
         await let_loop_poll()
         if (now := self._time_ns()) - began > IDLE_TURN_NS:
-            await yield_to_loop()  # for what their requests have set off
+            await yield_to_loop()  # Also run the work that those requests have scheduled.
             now = self._last_served = self._time_ns()
         ahead_s = self._moved_bytes / self._bytes_per_s - (now - self._started) / 1e9
         if ahead_s > 0:

@@ -1,7 +1,8 @@
-"""Spreads the creation of many logs over turns of the event loop.
+"""Spreads the creation of many logs over several event loop iterations.
 
-A log costs about 0.3 ms, several on a busy disk. Until its turn has come a partition is answered
-NOT_LEADER_OR_FOLLOWER, as by a Kafka broker that has not caught up with its metadata.
+Creating a log takes about 0.3 ms, or several milliseconds on a busy disk. Until its log exists, a
+partition returns `NOT_LEADER_OR_FOLLOWER`, like a Kafka broker that has not caught up with the
+metadata.
 """
 
 import asyncio
@@ -12,14 +13,14 @@ from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
 
 LOGS_AT_ONCE = 8
-"""So many logs of a small change exist before it is acknowledged, however slow the disk is."""
+"""The number of logs that a small metadata change creates immediately, even on a slow disk."""
 LOGS_PER_TURN = 64
 MIN_TURN_MS = 1
 MAX_TURN_MS = 10
 
 
 class LogCreationQueue:
-    """Calls `create` for the replicas in `waiting`, in order; the owner adds and removes them."""
+    """Calls `create` for each replica in `waiting`, in order. The caller fills `waiting`."""
 
     def __init__(self, wall_clock: WallClock, create: Callable[[str, int], None]) -> None:
         self.waiting: OrderedDict[TopicPartition, None] = OrderedDict()
@@ -28,7 +29,9 @@ class LogCreationQueue:
         self._is_scheduled = False
 
     def run(self) -> None:
-        """Begin with what has been added: at once if that is little, else in the next turn."""
+        """Start creating the queued logs: now if there are few, and otherwise in the next
+        iteration.
+        """
         if len(self.waiting) <= LOGS_PER_TURN:
             self._create_some(LOGS_AT_ONCE, MAX_TURN_MS)
         self._schedule(0)
@@ -41,7 +44,7 @@ class LogCreationQueue:
     def _turn(self, scheduled_ms: int, last_pause_ms: int) -> None:
         self._is_scheduled = False
         pause_ms = self._now_ms() - scheduled_ms
-        # While others keep the loop busy turn after turn, take as much time as they do.
+        # While other work keeps the event loop busy, use as much time as that work does.
         self._create_some(1, max(MIN_TURN_MS, min(pause_ms, last_pause_ms, MAX_TURN_MS)))
         self._schedule(pause_ms)
 

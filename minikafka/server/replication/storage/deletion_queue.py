@@ -1,6 +1,7 @@
-"""Spreads the deletion of many logs over turns of the event loop (ADR 41).
+"""Spreads the deletion of many logs over several event loop iterations (ADR 41).
 
-Their replicas are served no more; what waits here is closing and renaming the files.
+The broker has already stopped serving these replicas. Only closing and renaming their files is
+deferred.
 """
 
 from collections.abc import Callable
@@ -13,11 +14,11 @@ from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.settings.topic import TopicSettings
 
 LOGS_AT_ONCE = 64
-"""So many are gone before their change is acknowledged, however slow the disk is."""
+"""The number of logs that a metadata change deletes immediately, even on a slow disk."""
 
 
 class LogDeletionQueue:
-    """Deletes the logs in `waiting`, which the owner adds with their last settings."""
+    """Deletes the logs in `waiting`. The caller adds each log with its topic's last settings."""
 
     def __init__(
         self, logs: LogManager, on_failure: Callable[[LogDirectory, OSError], None]
@@ -28,7 +29,7 @@ class LogDeletionQueue:
         self._is_running = False
 
     def run(self) -> None:
-        """Begin with what has been added."""
+        """Delete the first few queued logs now, and the rest in the background."""
         for key in list(islice(reversed(self.waiting), LOGS_AT_ONCE)):
             self.finish(key)
         if self.waiting and not self._is_running:
@@ -36,13 +37,13 @@ class LogDeletionQueue:
             run_in_slices(self._delete_all())
 
     def finish(self, key: TopicPartition) -> None:
-        """Delete this log now if it waits: another is to have its name."""
+        """Delete this log now if it is queued, because a new log needs its name."""
         settings = self.waiting.pop(key, None)
         if settings is not None:
             self._delete(key, settings)
 
     def finish_all(self) -> None:
-        """Delete now all that wait: the next start would take them for strays."""
+        """Delete all queued logs now. Otherwise, the next startup would treat them as stray."""
         for key in list(self.waiting):
             self.finish(key)
 

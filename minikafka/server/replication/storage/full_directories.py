@@ -1,8 +1,8 @@
-"""Log directories whose disk is full, until there is room again.
+"""Tracks the log directories whose disk is full, until space is available again.
 
-Kafka takes such a directory offline, and only a restart brings it back. Here what needs room is
-refused with KAFKA_STORAGE_ERROR, everything else goes on, and what could not be done is tried
-again as soon as the file system has room. A lack of file descriptors is treated the same way.
+Kafka takes a full directory offline until the next restart. minikafka rejects only the operations
+that need space, with `KAFKA_STORAGE_ERROR`, and retries the pending work once space is available.
+Running out of file descriptors is handled in the same way.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ logger = logging.getLogger("minikafka.replicas")
 
 CHECK_INTERVAL_S = 1.0
 ROOM_BYTES = 64 << 10
-"""With less than this free a file system counts as full."""
+"""A file system with less free space than this is considered full."""
 
 
 class FullDirectories:
-    """The directories that are full, checked every second.
+    """Checks the full log directories for free space once per second.
 
-    `on_room` is called when one of them has room again, `on_failure` with one whose free space
-    cannot be read.
+    `on_room` is called when a directory has space again. `on_failure` is called if a directory's
+    free space cannot be read.
     """
 
     def __init__(
@@ -37,7 +37,7 @@ class FullDirectories:
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, directory: LogDirectory, error: OSError) -> None:
-        """There was no room in `directory`; the first time is logged."""
+        """Mark a directory as full, and log an error if it was not already marked."""
         if directory not in self._full:
             lack = "file descriptor" if lacks_descriptors(error) else "room"
             logger.error(
@@ -69,7 +69,7 @@ class FullDirectories:
         self._check_later()
 
     def close(self) -> None:
-        """Check no more."""
+        """Stop checking the directories."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

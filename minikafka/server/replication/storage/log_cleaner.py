@@ -1,10 +1,10 @@
-"""The log cleaner: compacts the log with the largest dirty ratio, then the next one.
+"""The log cleaner, which compacts logs in descending order of their dirty ratio.
 
-Every `log.cleaner.backoff.ms`, by the age clock, it looks for logs that are due and compacts them
-one after the other (`minikafka.server.log.compaction`). It runs on the loop that serves requests, a
-fraction of a millisecond at a time (`cleaner_pace`, ADR 22).
+Every `log.cleaner.backoff.ms` on the `AgeClock`, the cleaner finds the logs that are due and
+compacts them one at a time (see `minikafka.server.log.compaction`). It shares the event loop with
+requests and runs for a fraction of a millisecond at a time (see `cleaner_pace` and ADR 22).
 
-A log that cannot be compacted is left alone until the next start, after one line that says why.
+If a log cannot be compacted, the cleaner logs the reason and skips that log until the next restart.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ PARTITIONS_PER_STEP = 100
 
 
 class LogToClean(NamedTuple):
-    """A log that is due, and the part of it that is dirty."""
+    """A log that is due for compaction, with its directory and its dirty range."""
 
     log: PartitionLog
     directory: LogDirectory
@@ -42,7 +42,7 @@ class LogToClean(NamedTuple):
 
 
 class LogCleaner:
-    """Compacts the logs of one broker. `settings` may be replaced while it runs."""
+    """Compacts the logs of one broker. `settings` may be replaced while the cleaner runs."""
 
     def __init__(
         self,
@@ -62,11 +62,11 @@ class LogCleaner:
         self._scope = scope
         self._task: asyncio.Task[None] | None = None
         self._backoff: AgeTimer | None = None
-        # Logs that failed, until they are closed or no longer compacted.
+        # Logs that failed to compact stay here until they are closed or their policy changes.
         self._uncleanable: set[PartitionLog] = set()
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Go by these settings from the next step on; a changed backoff begins now."""
+        """Apply new cleaner settings. If the backoff has changed, restart the backoff timer."""
         has_changed = settings.log_cleaner_backoff_ms != self.settings.log_cleaner_backoff_ms
         self.settings = settings
         if has_changed and self._backoff is not None and not self._backoff.cancelled:
@@ -74,12 +74,15 @@ class LogCleaner:
             self._run_later()
 
     def start(self) -> None:
-        """Begin, unless `log.cleaner.enable` is false; ends with the age clock, or `stop`."""
+        """Start the cleaner, unless `log.cleaner.enable` is false.
+
+        It runs until `stop` is called or the `AgeClock` is closed.
+        """
         if self.settings.log_cleaner_enable:
             self._run_later()
 
     async def stop(self) -> None:
-        """Give up the present pass, if there is one: before the logs are closed."""
+        """Stop the cleaner and cancel any running pass. Call this before closing the logs."""
         if self._backoff is not None:
             self._backoff.cancel()
         task, self._task = self._task, None
@@ -94,7 +97,7 @@ class LogCleaner:
         self._task = self._scope.spawn(self._clean_all(), "log cleaner")
 
     async def _clean_all(self) -> None:
-        """Compact logs until none is due, then wait."""
+        """Compact logs until none is due, and then schedule the next check."""
         try:
             while await self._clean_filthiest_log():
                 pass
@@ -104,13 +107,13 @@ class LogCleaner:
         self._run_later()
 
     async def _clean_filthiest_log(self) -> bool:
-        """One pass; whether the next may follow at once."""
+        """Compact the dirtiest log. Return whether to look for another log immediately."""
         pace = CleanerPace(self.settings.log_cleaner_io_max_bytes_per_second)
         filthiest = await self._find_filthiest_log(pace)
         return filthiest is not None and await self._clean(filthiest, pace)
 
     async def _find_filthiest_log(self, pace: CleanerPace) -> LogToClean | None:
-        """The log with the largest dirty ratio of those that are due."""
+        """Return the log with the highest dirty ratio among those due for compaction, or None."""
         found: LogToClean | None = None
         wall_ms = self._wall_clock.now_ms()
         partitions = self._replicas.compacted()
@@ -136,7 +139,7 @@ class LogCleaner:
     def _dirty_span(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory, wall_ms: int
     ) -> DirtySpan | None:
-        """What is dirty of a log, None if it is not due. OSError."""
+        """Return a log's dirty range, or None if compaction is not due. Raises `OSError`."""
         try:
             span = dirty_span(
                 log,
@@ -150,7 +153,7 @@ class LogCleaner:
         return span if is_due(log, span) else None
 
     async def _clean(self, filthiest: LogToClean, pace: CleanerPace) -> bool:
-        """Compact a log; false if its files have failed or gone."""
+        """Run one compaction pass over a log. Return False after an I/O error."""
         log, directory, dirty = filthiest
         settings = self.settings
         size_before = log.segments.size_bytes
@@ -195,5 +198,5 @@ class LogCleaner:
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:
-    """Whether `log` is still the one in use."""
+    """Return whether `log` is still the open log of its partition in `directory`."""
     return directory.logs.get((log.topic, log.partition)) is log

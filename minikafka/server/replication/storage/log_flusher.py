@@ -1,9 +1,11 @@
-"""Flushes the broker's logs to disk, when that is due.
+"""Flushes the broker's logs to disk when they are due.
 
-By default that is after the first batch and when a segment is full, as in Kafka: acknowledged
-records are in the page cache, and replication is what keeps them. `flush.messages` and `flush.ms`
-ask for more; with `flush.messages=1` a record is acknowledged after an fsync that began when it was
-in the log. Appends that come while one fsync runs share the next; see docs/durability.md.
+By default, a log is flushed after its first batch and whenever a segment rolls. As in Kafka,
+acknowledged records may be only in the page cache, and replication provides their durability.
+
+`flush.messages` and `flush.ms` cause more frequent flushes. With `flush.messages=1`, a record is
+acknowledged only after an fsync that started after the record was written. Appends that arrive
+during one fsync share the next. See docs/durability.md.
 """
 
 from __future__ import annotations
@@ -23,9 +25,9 @@ logger = logging.getLogger("minikafka.replicas")
 
 
 class LogFlusher:
-    """Flushes the partitions that are due, one after the other, in one task while there are any.
+    """Flushes the partitions that are due, one at a time, in a background task.
 
-    They are on one disk, whose thread does one fsync at a time in any case.
+    Parallel flushes would not help, because the disk's worker thread runs one fsync at a time.
     """
 
     def __init__(
@@ -44,11 +46,11 @@ class LogFlusher:
         self._check_interval_ms = max(1, settings.log_flush_scheduler_interval_ms)
         self._due: dict[Partition, None] = {}
         self._is_running = False
-        # Partitions with something to flush, and the first check that found them so.
+        # Maps each partition with unflushed records to the time when a check first saw them.
         self._unflushed_since_ms: dict[Partition, int] = {}
 
     def start(self) -> None:
-        """Flush every replica that is served, now or later; check for `flush.ms` if that is set."""
+        """Start flushing all current and future replicas, and schedule the `flush.ms` checks."""
         for partition in self._replicas:
             self._add(partition)
         self._replicas.on_started.append(self._add)
@@ -56,7 +58,7 @@ class LogFlusher:
             self._age_clock.call_later(self._check_interval_ms, self._check)
 
     def request(self, partition: Partition) -> None:
-        """Flush a partition soon, with all that has been appended until its turn comes."""
+        """Queue a partition for flushing. The flush includes all data appended until it starts."""
         self._due[partition] = None
         if not self._is_running:
             self._is_running = True
@@ -71,10 +73,10 @@ class LogFlusher:
         try:
             self.request(self._replicas.partition(log.topic, log.partition))
         except KafkaError:
-            return  # it is leaving this broker, and its files are deleted
+            return  # The replica is being removed from this broker.
 
     def _check(self) -> None:
-        """Flush what has waited for `flush.ms`."""
+        """Flush the partitions whose records have been unflushed for at least `flush.ms`."""
         self._age_clock.call_later(self._check_interval_ms, self._check)
         now_ms = self._age_clock.now_ms()
         before, self._unflushed_since_ms = self._unflushed_since_ms, {}
@@ -103,7 +105,8 @@ class LogFlusher:
         try:
             await log.flush()
         except OSError as error:
-            if partition.log is log and not partition.retired:  # else its files have gone
+            # Ignore errors from a log that was moved or deleted.
+            if partition.log is log and not partition.retired:
                 self._replicas.storage_failed(partition, error)
             return
         partition.advance_high_watermark()

@@ -1,4 +1,4 @@
-"""The log directories of a broker (`log.dirs`): which log lies where, and where a new one goes."""
+"""Tracks which log directory (`log.dirs`) holds each log, and places new logs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 class LogManager:
     """Opens, creates and deletes the logs of one broker.
 
-    `online_directories` are those that work, `absent` the logs that must exist and are not here.
+    `online_directories` lists the working log directories. `absent` tracks the logs that should
+    exist but are missing.
     """
 
     def __init__(
@@ -38,24 +39,26 @@ class LogManager:
         wall_clock: WallClock,
         random: Random,
     ) -> None:
-        """`directories` are those that could be opened; the others of `log.dirs` are offline."""
+        """Create the manager. Entries of `log.dirs` missing from `directories` count as offline."""
         self._node_id = settings.node_id
         self.producer_expiration_ms = settings.producer_id_expiration_ms
         self._wall_clock = wall_clock
         self._random = random
         self.online_directories = list(directories)
         self._directories: dict[tuple[str, int], LogDirectory] = {}
-        # Where replicas were being moved to when the last process ended.
+        # These are the target directories of the moves that the previous run did not finish.
         self.interrupted_moves: dict[tuple[str, int], LogDirectory] = {}
-        # Where replicas shall go that are not here yet.
+        # These are the requested directories for replicas that are not on this broker yet.
         self._wanted: dict[tuple[str, int], LogDirectory] = {}
         self._cordoned: frozenset[str] = frozenset()
         self.absent = AbsentLogs(settings.node_id, self._online, len(settings.log_dirs))
 
     def scan(self, image: MetadataImage) -> None:
-        """Find the logs of earlier runs. Those that are not assigned to this broker, by topic,
-        partition and topic id, are set aside as strays, and so are those of a replica that the
-        metadata have in another directory with a log of it. LogDirectoryError, OSError.
+        """Find the logs from earlier runs, and mark the logs that do not belong here as stray.
+
+        A log is stray if its topic, partition and topic id are not assigned to this broker, or if
+        the replica's assigned directory holds another copy. Raises `LogDirectoryError` or
+        `OSError`.
         """
         for directory in self.online_directories:
             for found in directory.scan(self._wall_clock.now_ms()):
@@ -81,13 +84,13 @@ class LogManager:
                         self.interrupted_moves[key] = directory
 
     def reconfigure(self, settings: BrokerSettings) -> None:
-        """Take other directories that get no new replicas, and another expiry of producers."""
+        """Apply changes to `cordoned.log.dirs` and `producer.id.expiration.ms`."""
         cordoned = settings.cordoned_log_dirs
         self._cordoned = frozenset(settings.log_dirs if "*" in cordoned else cordoned)
         self.producer_expiration_ms = settings.producer_id_expiration_ms
 
     def is_cordoned(self, directory: LogDirectory) -> bool:
-        """Whether it gets no new replicas (KIP-1066)."""
+        """Return whether a directory is cordoned, so that it gets no new replicas (KIP-1066)."""
         return directory.path in self._cordoned
 
     def _is_assigned(
@@ -104,7 +107,7 @@ class LogManager:
     def _superseded(
         self, image: MetadataImage, key: tuple[str, int], second: LogDirectory
     ) -> LogDirectory:
-        """Which of the two directories with a log of this replica is not its own any more."""
+        """Of two directories that both hold a replica's log, return the outdated one."""
         first = self._directories[key]
         assigned = image.topics[key[0]].partitions[key[1]].directory_of(self._node_id)
         if assigned == first.meta.directory_id:
@@ -125,15 +128,18 @@ class LogManager:
         }
 
     def directory_of(self, topic: str, index: int) -> LogDirectory | None:
-        """Where a partition's log lies; None if it has none here."""
+        """Return the directory that holds a partition's log, or None if this broker has no such
+        log.
+        """
         return self._directories.get((topic, index))
 
     def choose_directory(
         self, topic: str, index: int, partition: PartitionImage
     ) -> LogDirectory | None:
-        """Where a new log goes: to the directory that the metadata name, else to the emptiest one.
+        """Choose the directory for a new log: the requested or assigned one, else the least used.
 
-        None when the log may exist elsewhere: an empty one must not take its place.
+        Return None if the log may exist in an unavailable directory, because an empty log must not
+        replace it.
         """
         key = topic, index
         if key in self.absent and not self.absent.may_create(key, partition):
@@ -154,11 +160,11 @@ class LogManager:
         )
 
     def want(self, topic: str, index: int, directory: LogDirectory) -> None:
-        """If a replica of this partition comes to this broker, it goes there."""
+        """Request `directory` for a partition, in case it is later assigned to this broker."""
         self._wanted[topic, index] = directory
 
     def log_moved(self, topic: str, index: int, directory: LogDirectory, delay_ms: int) -> None:
-        """The log is in `directory` now, and the one in the directory before may go. OSError."""
+        """Record that a log has moved to `directory`, and delete the old copy. Raises `OSError`."""
         former = self._directories[topic, index]
         self._directories[topic, index] = directory
         unique = random_uuid(self._random)
@@ -166,7 +172,7 @@ class LogManager:
         former.schedule_delete(topic, index, unique, wall_ms=wall_ms, delay_ms=delay_ms)
 
     def directory_failed(self, directory: LogDirectory, image: MetadataImage) -> None:
-        """Do without a directory and the logs in it."""
+        """Take a directory offline and mark its logs as missing."""
         self.online_directories.remove(directory)
         for key in [key for key, found in self._directories.items() if found is directory]:
             del self._directories[key]
@@ -175,7 +181,7 @@ class LogManager:
     def open_log(
         self, directory: LogDirectory, topic: TopicImage, index: int, settings: TopicSettings
     ) -> PartitionLog:
-        """Open a partition's log, or create it if there is none. CorruptLogError, OSError."""
+        """Open a partition's log, or create it if needed. Raises `CorruptLogError` or `OSError`."""
         key = (topic.name, index)
         create = partial(directory.create_log, topic_id=topic.topic_id)
         log = (directory.open_log if key in self._directories else create)(
@@ -189,7 +195,7 @@ class LogManager:
         return log
 
     async def keep_log_starts(self, partitions: Iterable[Partition]) -> None:
-        """Return when no crash brings back records below the present log starts. OSError."""
+        """Make the log start offsets of these partitions durable. Raises `OSError`."""
         by_directory: dict[LogDirectory, list[tuple[str, int]]] = {}
         for partition in partitions:
             directory = self._directories.get((partition.topic, partition.index))
@@ -199,9 +205,9 @@ class LogManager:
             await directory.checkpoints.keep_log_starts(keys)
 
     def delete_log(self, topic: str, index: int, settings: TopicSettings) -> None:
-        """Take a log out of use; its files go after `file.delete.delay.ms`. OSError.
+        """Close a log and remove its files after `file.delete.delay.ms`. Raises `OSError`.
 
-        In a directory that is offline they stay: the next start finds a stray.
+        Files in an offline directory are left behind, and the next startup marks them as stray.
         """
         self.absent.forget((topic, index))
         self._wanted.pop((topic, index), None)

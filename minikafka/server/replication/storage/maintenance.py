@@ -1,7 +1,7 @@
-"""The periodic work on a broker's replicas: retention, checkpoints, expiry, removal of files.
+"""Periodic work on a broker's logs: retention, checkpoints, producer expiry and file removal.
 
-It runs by the age clock, so that a test that moves that clock by a week sees a week of retention at
-once. An I/O error takes the log directory offline, as everywhere.
+The work is scheduled on the `AgeClock`, so a test that advances that clock by a week immediately
+sees a week of retention. An I/O error takes the log directory offline.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from minikafka.server.settings.broker import BrokerSettings
 
 logger = logging.getLogger("minikafka.replicas")
 
-# An interval of Kafka that has no setting.
+# This interval is not configurable.
 PURGE_CHECK_MS = 1_000
 PARTITIONS_PER_STEP = 2_000
 SEGMENTS_PER_STEP = 50
 
 
 class Maintenance:
-    """The periodic work on one broker's replicas."""
+    """Schedules and runs the periodic tasks for one broker's logs."""
 
     def __init__(
         self,
@@ -50,7 +50,7 @@ class Maintenance:
         self._is_stopped = False
 
     def start(self) -> None:
-        """Begin; ends when the age clock or the scope is closed."""
+        """Start the periodic tasks. They run until the `AgeClock` or the scope is closed."""
         settings = self._settings
         first_ms = settings.log_initial_task_delay_ms
         self._every(
@@ -84,11 +84,11 @@ class Maintenance:
         self._every_async(PURGE_CHECK_MS, self._purge, "remove deleted files")
 
     def stop(self) -> None:
-        """Give up what is under way: the logs are about to be closed."""
+        """Abandon the work in progress, because the logs are about to be closed."""
         self._is_stopped = True
 
     def delete_old_segments(self) -> Steps[None]:
-        """Retention by time, size and log start offset, partition by partition."""
+        """Apply retention by time, size and log start offset to each partition, in steps."""
         for partition in list(self._replicas):
             try:
                 yield from self._apply_retention(partition)
@@ -124,7 +124,7 @@ class Maintenance:
                 )
 
     def expire_producers(self) -> Steps[None]:
-        """Forget producers that have not written for `producer.id.expiration.ms`."""
+        """Remove the state of producers that have not written for `producer.id.expiration.ms`."""
         wall_ms = self._wall_clock.now_ms()
         for partition in list(self._replicas):
             partition.log.producers.expire(wall_ms)
@@ -149,7 +149,7 @@ class Maintenance:
         *,
         first_ms: int | None = None,
     ) -> None:
-        """Do it again and again, the first time after `first_ms`, else after one interval."""
+        """Run `work` every `interval_ms`. `first_ms` overrides the delay before the first run."""
 
         def once() -> Steps[None]:
             try:

@@ -1,4 +1,4 @@
-"""The settings of each topic as its logs need them, resolved once for all its partitions."""
+"""Resolves and caches the effective settings of each topic, which all its partitions share."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from minikafka.server.settings.topic import TopicSettings
 
 
 class TopicConfigs:
-    """Topic configs over dynamic broker configs over the broker's properties file, by topic."""
+    """A cache of each topic's effective settings.
+
+    Topic configs override dynamic broker configs, which override the broker's properties file.
+    """
 
     def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
         self._settings = settings
@@ -18,7 +21,7 @@ class TopicConfigs:
         self._by_topic: dict[str, TopicSettings] = {}
 
     def of(self, topic: str) -> TopicSettings:
-        """The settings of a topic now; the same object until one of them may have changed."""
+        """Return a topic's effective settings. The result is cached until a config changes."""
         found = self._by_topic.get(topic)
         if found is None:
             image = self._image
@@ -31,7 +34,7 @@ class TopicConfigs:
         return found
 
     def compacted(self) -> list[tuple[str, int]]:
-        """The partitions of the compacted topics among those whose settings are in use."""
+        """Return the partitions of all compacted topics whose settings are in the cache."""
         topics = self._image.topics
         return [
             (name, index)
@@ -41,7 +44,9 @@ class TopicConfigs:
         ]
 
     def publish(self, delta: MetadataDelta) -> bool:
-        """Forget the settings that a change of the metadata affects; whether there may be any."""
+        """Invalidate the settings that a metadata change affects. Return whether any config
+        changed.
+        """
         for name in delta.deleted_topics:
             self._by_topic.pop(name, None)
         has_changed = False
