@@ -208,7 +208,8 @@ def walk(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]
         length = header.batch_length
         if header.magic != MAGIC or length < _MINIMUM_LENGTH:
             raise CorruptRecordError(
-                f"no record batch at byte {position}: magic {header.magic}, length {length}"
+                f"invalid record batch header at byte {position}: magic {header.magic}, length "
+                f"{length}"
             )
         if length > end - position - LOG_OVERHEAD_BYTES:
             return

@@ -110,7 +110,7 @@ def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C9
                 smallest = delta
         start = stop
     if start != end:
-        raise MalformedRecordError("bytes left over after the last record")
+        raise MalformedRecordError("the batch has unexpected bytes after its last record")
     return largest, smallest, has_null_key
 
 
@@ -147,7 +147,7 @@ def read_record(data: Buffer, start: int) -> RecordParts:
             raise MalformedRecordError(error.reason, unreadable_length=True) from None
         stop = at + length
         if stop > len(data):
-            raise MalformedRecordError("record longer than what is left of the batch")
+            raise MalformedRecordError("a record extends past the end of its batch")
         timestamp_delta, at = read_varlong(data, at + 1)
         offset_delta, at = read_varint(data, at)
         key_at = at
@@ -157,9 +157,9 @@ def read_record(data: Buffer, start: int) -> RecordParts:
         headers_at = at + max(value_length, 0)
         at = skip_headers(data, headers_at)
     except IndexError:
-        raise MalformedRecordError("batch ends within a record") from None
+        raise MalformedRecordError("the batch ends in the middle of a record") from None
     if at != stop:
-        raise MalformedRecordError("record whose fields do not fill its length")
+        raise MalformedRecordError("the fields of a record do not match its declared length")
     return RecordParts(
         stop,
         timestamp_delta,

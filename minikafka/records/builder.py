@@ -135,7 +135,7 @@ def build_batch_of_payloads(
     id, producer epoch, base sequence).
     """
     count = len(payloads)
-    assert count, "a batch has at least one record"
+    assert count, "a batch must have at least one record"
     body = _join_records(timestamps, payloads)
     if codec := attributes & CODEC_MASK:
         body = compress(codec, body, level)

@@ -88,7 +88,7 @@ def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
             level = _ZSTD_DEFAULT_LEVEL if level is None else level
             return bytes(_cramjam("zstd").zstd.compress(data, level))
         case _:
-            raise CorruptRecordError(f"no codec has the number {codec}")
+            raise CorruptRecordError(f"unknown compression codec id {codec}")
 
 
 def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
@@ -112,7 +112,7 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
         case Codec.ZSTD:
             return _decompress_zstd(data, limit_bytes)
         case _:
-            raise CorruptRecordError(f"no codec has the number {codec}")
+            raise CorruptRecordError(f"unknown compression codec id {codec}")
 
 
 def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
@@ -131,7 +131,7 @@ def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
             raise DecompressionLimitError(limit_bytes)
         parts.append(part)
         if not member.eof:
-            raise CorruptRecordError("gzip: data ends within a member")
+            raise CorruptRecordError("gzip: the compressed data is truncated")
         rest = member.unused_data
         if not rest.startswith(_GZIP_MAGIC):
             return b"".join(parts)
@@ -184,7 +184,7 @@ def _xerial_blocks(view: memoryview) -> list[memoryview]:
         (length,) = _BLOCK_LENGTH.unpack_from(view, at)
         at += _BLOCK_LENGTH.size
         if not 0 < length <= len(view) - at:
-            raise CorruptRecordError("snappy: block length outside of the data")
+            raise CorruptRecordError("snappy: a block has an invalid length")
         blocks.append(view[at : at + length])
         at += length
     return blocks
@@ -207,10 +207,12 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
 def _decompress_lz4(data: Buffer, limit_bytes: int) -> bytes:
     frame = _lz4_frame()
     if len(data) < _LZ4_HEADER_BYTES or data[:4] != _LZ4_MAGIC:
-        raise CorruptRecordError("lz4: no frame")
+        raise CorruptRecordError("lz4: the data does not start with a frame header")
     flags = data[4]
     if not flags & _LZ4_INDEPENDENT_BLOCKS or flags & _LZ4_RESERVED_OR_DICTIONARY:
-        raise CorruptRecordError("lz4: linked blocks, dictionary or reserved flag")
+        raise CorruptRecordError(
+            "lz4: linked blocks, dictionaries and reserved flags are not supported"
+        )
     decompressor = frame.LZ4FrameDecompressor()
     try:
         out: bytes = decompressor.decompress(data, max_length=limit_bytes + 1)
@@ -219,7 +221,7 @@ def _decompress_lz4(data: Buffer, limit_bytes: int) -> bytes:
     if len(out) > limit_bytes:
         raise DecompressionLimitError(limit_bytes)
     if not decompressor.eof:
-        raise CorruptRecordError("lz4: data ends within the frame")
+        raise CorruptRecordError("lz4: the frame is truncated")
     return out
 
 

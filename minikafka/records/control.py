@@ -54,7 +54,7 @@ def decode_control_key(key: Buffer | None) -> int:
     is missing or too short.
     """
     if key is None or len(key) < _KEY.size:
-        raise CorruptRecordError("control record without a type in its key")
+        raise CorruptRecordError("the key of a control record is missing or too short")
     control_type: int = _KEY.unpack_from(key)[1]
     return control_type
 
@@ -68,7 +68,7 @@ def decode_end_transaction(key: Buffer | None, value: Buffer | None) -> EndTrans
     if control_type not in (ControlType.ABORT, ControlType.COMMIT):
         return None
     if value is None or len(value) < _END_TRANSACTION.size:
-        raise CorruptRecordError("end of transaction without a coordinator epoch")
+        raise CorruptRecordError("the transaction marker has no coordinator epoch")
     _, coordinator_epoch = _END_TRANSACTION.unpack_from(value)
     return EndTransactionMarker(control_type == ControlType.COMMIT, coordinator_epoch)
 

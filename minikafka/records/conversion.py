@@ -40,7 +40,7 @@ def convert(
     not installed.
     """
     codec = rules.codec
-    assert codec is not None, "a topic that keeps the producer's codec converts nothing"
+    assert codec is not None, "conversion requires the topic to specify a codec"
     _check_producer(header)
     body, base_timestamp = _records(data, header, smallest)
     if codec != Codec.NONE:
@@ -120,5 +120,5 @@ def _renumbered(data: Buffer, header: BatchHeader) -> tuple[bytes, int]:
         out += head
         out += data[at:stop]
         at = stop
-    assert base is not None, "a batch has at least one record"
+    assert base is not None, "a batch must have at least one record"
     return bytes(out), base

@@ -71,9 +71,9 @@ def lenient_records(data: Buffer, count: int) -> Iterator[RecordParts]:
                 headers_at,
             )
     except IndexError:
-        raise MalformedRecordError("batch ends within a record") from None
+        raise MalformedRecordError("the batch ends in the middle of a record") from None
     if at != len(data):
-        raise MalformedRecordError("bytes left over after the last record")
+        raise MalformedRecordError("the batch has unexpected bytes after its last record")
 
 
 def inspect(

@@ -76,7 +76,7 @@ def record_json(
 def parse_record(text: bytes) -> Line:
     """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
     if b"\0" in text:
-        raise ValueError("holds a NUL: JSON is read as UTF-8, not as UTF-16")
+        raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
     found = json.loads(text.decode("utf-8-sig", "surrogateescape"))
     if not isinstance(found, dict):
         raise ValueError("not a JSON object")
@@ -91,14 +91,14 @@ def _kcat_record(found: Json) -> Line:
         return bytes_json(value.encode("utf-8", "surrogateescape")) if is_text else value
 
     if "value" in found:
-        raise ValueError("has both a value and a payload")
+        raise ValueError("a record cannot have both 'value' and 'payload'")
     headers = found.pop("headers", None) or []
     if isinstance(headers, dict):  # name: values
         pairs = [(name, v) for name, values in headers.items() for v in _listed(values)]
     elif isinstance(headers, list) and len(headers) % 2 == 0:
         pairs = list(zip(headers[::2], headers[1::2], strict=True))
     else:
-        raise ValueError("headers are names and values in turn")
+        raise ValueError("headers must be a list of alternating names and values")
     ours = {
         "value": raw(found.pop("payload")),
         "key": raw(found.pop("key", None)),
@@ -140,18 +140,20 @@ def _bytes_of(name: str, value: Any) -> bytes | None:
         try:
             return value.encode()
         except UnicodeEncodeError:
-            raise ValueError(f'{name} is not UTF-8: give such bytes as {{"base64": "…"}}') from None
+            raise ValueError(
+                f'{name} is not UTF-8; write binary data as {{"base64": "…"}}'
+            ) from None
     if isinstance(value, dict) and value.keys() == {"base64"} and isinstance(value["base64"], str):
         try:
             return b64decode(value["base64"], validate=True)
         except Base64Error as error:
             raise ValueError(f"{name}: {error}") from error
-    raise ValueError(f'{name} is neither a string nor null nor {{"base64": "…"}}')
+    raise ValueError(f'{name} must be a string, null or {{"base64": "…"}}')
 
 
 def _header(pair: Any) -> tuple[str, bytes | None]:
     if not isinstance(pair, list | tuple) or len(pair) != 2 or not isinstance(pair[0], str):
-        raise ValueError("headers are pairs of name and value")
+        raise ValueError("each header must be a [name, value] pair")
     _bytes_of("a header's name", pair[0])
     return pair[0], _bytes_of(f"header {pair[0]}", pair[1])
 
@@ -159,10 +161,10 @@ def _header(pair: Any) -> tuple[str, bytes | None]:
 def _number(name: str, value: Any) -> int | None:
     if value is None or (isinstance(value, int) and not isinstance(value, bool)):
         return value
-    raise ValueError(f"{name} is no whole number")
+    raise ValueError(f"{name} must be an integer")
 
 
 def _text(name: str, value: Any) -> str | None:
     if value is None or isinstance(value, str):
         return value
-    raise ValueError(f"{name} is no string")
+    raise ValueError(f"{name} must be a string")

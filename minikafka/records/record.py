@@ -82,10 +82,10 @@ def decode_records_as(
     Each tuple contains the values in `prefix`, followed by the fields of `Record`.
     """
     if len(batch) < HEADER_BYTES:
-        raise CorruptRecordError("batch without a whole header")
+        raise CorruptRecordError("the batch is shorter than a batch header")
     header = read_header(batch)
     if header.batch_length + LOG_OVERHEAD_BYTES != len(batch):
-        raise CorruptRecordError("batch length differs from the batch's size")
+        raise CorruptRecordError("the batch's length field does not match its actual size")
     body = memoryview(batch)[HEADER_BYTES:]
     codec = header.attributes & CODEC_MASK
     data = bytes(body) if codec == Codec.NONE else decompress(codec, body, limit_bytes)
@@ -93,7 +93,7 @@ def decode_records_as(
         raise CorruptRecordError("malformed record: negative number of records")
     try:
         if limit_count is not None and _holds_more(data, header.record_count, limit_count):
-            raise CorruptRecordError(f"more than {limit_count} records and headers")
+            raise CorruptRecordError(f"the batch has more than {limit_count} records and headers")
         return _decode(kind, prefix, data, header)
     except (MalformedRecordError, IndexError) as error:
         raise CorruptRecordError(f"malformed record: {error}") from error
@@ -175,7 +175,7 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             else:
                 name, at = read_bytes(data, at)
                 if name is None:
-                    raise MalformedRecordError("header without a key")
+                    raise MalformedRecordError("a record header has a null key")
             if (length := short[data[at]]) >= 0:
                 content = data[at + 1 : (at := at + (length + 1))]
             else:
@@ -183,20 +183,20 @@ def _decode(  # noqa: C901, PLR0915  # A function call would cost as much as dec
             # As in Kafka's clients, invalid UTF-8 is replaced with U+FFFD.
             headers.append((name.decode("utf-8", "replace"), content))
         if at != stop:
-            raise MalformedRecordError("record whose fields do not fill its length")
+            raise MalformedRecordError("the fields of a record do not match its declared length")
         if append_time is not None:
             timestamp = append_time
         fields = (base_offset + delta, timestamp, key, value, tuple(headers))
         records.append(new(kind, prefix + fields))
     if at != len(data):
-        raise MalformedRecordError("bytes left over after the last record")
+        raise MalformedRecordError("the batch has unexpected bytes after its last record")
     return records
 
 
 def _read_header_count(data: bytes, position: int) -> tuple[int, int]:
     count, at = read_varint(data, position)
     if count < 0 or count > len(data) - at:
-        raise MalformedRecordError("impossible number of headers")
+        raise MalformedRecordError("a record has an invalid number of headers")
     return count, at
 
 

@@ -40,7 +40,7 @@ def read_varint(data: Buffer, position: int) -> tuple[int, int]:
             value &= 0xFFFFFFFF
             return (value >> 1) ^ -(value & 1), at + 1
         shift += 7
-    raise MalformedRecordError("varint of more than five bytes")
+    raise MalformedRecordError("a varint is longer than five bytes")
 
 
 def read_varlong(data: Buffer, position: int) -> tuple[int, int]:
@@ -57,7 +57,7 @@ def read_varlong(data: Buffer, position: int) -> tuple[int, int]:
             value &= INT64_BITS
             return (value >> 1) ^ -(value & 1), at + 1
         shift += 7
-    raise MalformedRecordError("varlong of more than ten bytes")
+    raise MalformedRecordError("a varlong is longer than ten bytes")
 
 
 def _encode(number: int) -> bytes:
@@ -93,11 +93,11 @@ def skip_headers(data: Buffer, position: int) -> int:
     """
     count, at = read_varint(data, position)
     if count < 0 or count > len(data) - at:
-        raise MalformedRecordError("impossible number of headers")
+        raise MalformedRecordError("a record has an invalid number of headers")
     for _ in range(count):
         length = data[at]
         if length & 1:
-            raise MalformedRecordError("header without a key")
+            raise MalformedRecordError("a record header has a null key")
         if length < 0x80:
             at += 1 + (length >> 1)
         else:

@@ -40,11 +40,11 @@ def largest_content(data: Buffer) -> int:
             elif magic & _SKIPPABLE_MASK == _SKIPPABLE_MAGIC:
                 at += _UINT32.size + _UINT32.unpack_from(data, at)[0]
             else:
-                raise CorruptRecordError("zstd: unknown frame")
+                raise CorruptRecordError("zstd: unknown frame type")
     except (IndexError, StructError):
-        raise CorruptRecordError("zstd: data ends within a frame") from None
+        raise CorruptRecordError("zstd: the frame is truncated") from None
     if at > len(data):
-        raise CorruptRecordError("zstd: data ends within a frame")
+        raise CorruptRecordError("zstd: the frame is truncated")
     return total
 
 

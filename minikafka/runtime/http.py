@@ -46,7 +46,7 @@ async def send(request: HttpRequest) -> tuple[int, bytes]:
         async with asyncio.timeout(request.timeout_s):
             return await asyncio.wrap_future(outcome)
     except TimeoutError:
-        raise TimeoutError(f"no answer in {request.timeout_s:g} s") from None
+        raise TimeoutError(f"no HTTP response within {request.timeout_s:g} s") from None
 
 
 def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
@@ -55,7 +55,7 @@ def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
     except OSError as error:
         outcome.set_exception(error)
     except (HTTPException, ValueError) as error:
-        outcome.set_exception(OSError(f"no HTTP exchange ({type(error).__name__})"))
+        outcome.set_exception(OSError(f"the HTTP request failed ({type(error).__name__})"))
 
 
 def _exchange(request: HttpRequest) -> tuple[int, bytes]:
@@ -76,5 +76,5 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
             while piece := response.read1(_BODY_MAX_BYTES):
                 body += piece
                 if len(body) > _BODY_MAX_BYTES or time.monotonic() > deadline:
-                    raise OSError("an answer that does not end")
+                    raise OSError("the HTTP response is too large or takes too long")
             return response.status, body

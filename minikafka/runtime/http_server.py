@@ -107,7 +107,7 @@ class HttpServer:
             try:
                 connection, _ = await self._loop.sock_accept(self._listener)
             except OSError as error:  # Descriptors ran out, or the client disconnected.
-                _LOG.debug("no connection was accepted: %s", error)
+                _LOG.debug("failed to accept an HTTP connection: %s", error)
                 await asyncio.sleep(_ACCEPT_RETRY_S)
                 continue
             self._admit(connection)
@@ -158,11 +158,19 @@ class HttpServer:
                 await self._loop.sock_sendall(connection, response.body.pop(0))
 
         if head is None:
-            await send(text_response(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, "too long"))
+            await send(
+                text_response(
+                    HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, "request headers too long"
+                )
+            )
         elif len(words) != 3 or not words[2].startswith("HTTP/1."):
-            await send(text_response(HTTPStatus.BAD_REQUEST, "this port speaks HTTP/1.1"))
+            await send(
+                text_response(HTTPStatus.BAD_REQUEST, "this port only accepts HTTP/1.1 requests")
+            )
         elif words[0] not in ("GET", "HEAD"):
-            await send(text_response(HTTPStatus.METHOD_NOT_ALLOWED, "only GET and HEAD"))
+            await send(
+                text_response(HTTPStatus.METHOD_NOT_ALLOWED, "only GET and HEAD are allowed")
+            )
         else:
             await self._serve(words[1].partition("?")[0], send)
 

@@ -76,8 +76,11 @@ def pin_modules(
                     loop.call_later(_PAUSE_S, do_some)
                     return
         except OSError as error:
-            _LOG.warning("an upgrade will need a restart at once: %s", error)
-        _LOG.debug("the modules are pinned")
+            _LOG.warning(
+                "cannot snapshot the installed modules; restart immediately after any upgrade: %s",
+                error,
+            )
+        _LOG.debug("the modules are pinned, so an upgrade will not affect this process")
         done.set_result(None)
 
     loop.call_later(_PAUSE_S, do_some)

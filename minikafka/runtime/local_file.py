@@ -233,7 +233,7 @@ class LocalFile:
 
     def unpin(self) -> None:
         """Release one pin. If the file is closed and no pins remain, close the descriptor."""
-        assert self._pins > 0, "more pins released than taken"
+        assert self._pins > 0, "the file was unpinned more often than it was pinned"
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()

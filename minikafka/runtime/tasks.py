@@ -85,7 +85,7 @@ class Scope:
         if self._closed:
             coroutine.close()
             _close(awaits)
-            raise RuntimeError(f"scope {self.name} is closed, {name} cannot start")
+            raise RuntimeError(f"scope {self.name} is closed, so task {name} cannot start")
         loop, name = asyncio.get_running_loop(), f"{self.name}/{name}"
         work = coroutine if loop.get_task_factory() is None else self._once_noted(coroutine)
         if self.context is None:

@@ -113,7 +113,7 @@ class LogAppender:
             if not has_valid_crc(batch):
                 raise CorruptRecordError(f"{self._name()}: wrong CRC at offset {base_offset}")
             if base_offset != end_offset:
-                reason = f"{self._name()}: offset {base_offset} where {end_offset} is the next"
+                reason = f"{self._name()}: expected offset {end_offset} but got {base_offset}"
                 if base_offset < end_offset:
                     if log.log_start_offset == end_offset <= header.last_offset:
                         raise BatchAroundStartError(base_offset)

@@ -50,7 +50,7 @@ def find_batch(
     batch or does not match the index.
     """
     if expected_last_offset >= 0 and position >= end:
-        raise NoBatchError(position, f"the file has {end} bytes")
+        raise NoBatchError(position, f"the index points past the end of the file ({end} bytes)")
     chunk = b""
     at = 0
     while position < end:
@@ -58,20 +58,24 @@ def find_batch(
             chunk = file.pread(_SEARCH_BYTES, position)
             at = 0
             if len(chunk) < _SHORT_HEADER_BYTES:
-                raise NoBatchError(position, "the file ends inside of a header")
+                raise NoBatchError(position, "the file ends in the middle of a batch header")
         base_offset, length, magic, delta = _unpack_short_header(chunk, at)
         if magic != MAGIC or length < _MINIMUM_LENGTH or delta < 0:
-            raise NoBatchError(position, f"magic {magic}, length {length}")
+            raise NoBatchError(position, f"invalid batch header: magic {magic}, length {length}")
         last_offset = base_offset + delta
         if expected_last_offset >= 0:
             if last_offset != expected_last_offset:
                 raise NoBatchError(
-                    position, f"a batch ends at {last_offset}, indexed as {expected_last_offset}"
+                    position,
+                    f"a batch ends at offset {last_offset}, but the index says "
+                    f"{expected_last_offset}",
                 )
             expected_last_offset = -1
         size = length + LOG_OVERHEAD_BYTES
         if position + size > end:
-            raise NoBatchError(position, f"length {length} reaches beyond the end of the file")
+            raise NoBatchError(
+                position, f"the batch length {length} extends past the end of the file"
+            )
         if last_offset >= offset:
             return position, size, base_offset, last_offset
         position += size
@@ -120,7 +124,7 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
             chunk = file.pread(_SEARCH_BYTES, position)
             at = 0
             if len(chunk) < HEADER_BYTES:
-                raise NoBatchError(position, "the file ends inside of a header")
+                raise NoBatchError(position, "the file ends in the middle of a batch header")
         header = with_time(read_header(chunk, at))
         check_header(header, position, end)
         yield position, header
@@ -144,10 +148,12 @@ def scan_batches(
         if at + HEADER_BYTES > len(chunk):
             chunk, at = memoryview(file.pread(_SCAN_BYTES, position)), 0
             if len(chunk) < HEADER_BYTES:
-                raise NoBatchError(position, "the file ends inside of a header")
+                raise NoBatchError(position, "the file ends in the middle of a batch header")
         header = read_header(chunk, at)
         if header.magic != MAGIC and _is_legacy(file, position, header):
-            raise CorruptLogError(path, position, f"message format v{header.magic}, v2 is needed")
+            raise CorruptLogError(
+                path, position, f"message format v{header.magic} is not supported, only v2 is"
+            )
         check_header(header, position, end)
         header = with_time(header)
         size = header.size_bytes
@@ -155,7 +161,9 @@ def scan_batches(
             chunk, at = memoryview(file.pread(max(size, _SCAN_BYTES), position)), 0
         batch = chunk[at : at + size]
         if not has_valid_crc(batch):
-            raise NoBatchError(position, f"the CRC of the batch at offset {header.base_offset}")
+            raise NoBatchError(
+                position, f"the CRC of the batch at offset {header.base_offset} is wrong"
+            )
         yield position, header, batch
         position += size
         at += size
@@ -190,6 +198,6 @@ def check_header(header: BatchHeader, position: int, end: int) -> None:
     """Raise `NoBatchError` if the header is invalid or the batch at `position` ends after `end`."""
     length = header.batch_length
     if header.magic != MAGIC or length < _MINIMUM_LENGTH or header.last_offset_delta < 0:
-        raise NoBatchError(position, f"magic {header.magic}, length {length}")
+        raise NoBatchError(position, f"invalid batch header: magic {header.magic}, length {length}")
     if position + length + LOG_OVERHEAD_BYTES > end:
-        raise NoBatchError(position, f"length {length} reaches beyond the end of the file")
+        raise NoBatchError(position, f"the batch length {length} extends past the end of the file")

@@ -53,9 +53,12 @@ def decode_leader_epochs(data: bytes) -> list[tuple[int, int]]:
     entries = [(int(epoch), int(start)) for epoch, start in _decode_lines(data, 2)]
     for (epoch, start), (next_epoch, next_start) in pairwise(entries):
         if next_epoch <= epoch or next_start < start:
-            raise ValueError(f"epoch {next_epoch} at {next_start} after epoch {epoch} at {start}")
+            raise ValueError(
+                f"entries are out of order: epoch {next_epoch} at offset {next_start} follows "
+                f"epoch {epoch} at offset {start}"
+            )
     if entries and min(entries[0]) < 0:
-        raise ValueError("negative leader epoch or offset")
+        raise ValueError("an entry has a negative leader epoch or offset")
     return entries
 
 
@@ -70,7 +73,7 @@ def decode_partition_metadata(data: bytes) -> UUID:
         key, _, value = line.partition(":")
         if key.strip() == "topic_id":
             return parse_uuid(value.strip())
-    raise ValueError("no topic_id")
+    raise ValueError("the file has no topic_id")
 
 
 class MetaProperties:
@@ -104,11 +107,13 @@ class MetaProperties:
                 values[key.strip()] = value.strip()
         version = values.get("version", "0")
         if version not in _NODE_ID_KEYS:
-            raise ValueError(f"version {version}, only 0 and 1 are known")
+            raise ValueError(f"unsupported version {version}, expected 0 or 1")
         node_id_key = _NODE_ID_KEYS[version]
         for key in (node_id_key, "cluster.id"):
             if not values.get(key):
-                raise ValueError(f"no {key}, which version {version} has")
+                raise ValueError(
+                    f"{key} is missing, but version {version} of this file requires it"
+                )
         directory_id = values.get("directory.id")
         return cls(
             int(values[node_id_key]),
@@ -139,7 +144,7 @@ def uuid_text(value: UUID) -> str:
 def parse_uuid(text: str) -> UUID:
     """Parse a UUID from Kafka's 22-character base64 form."""
     if len(text) != _UUID_TEXT_LENGTH:
-        raise ValueError(f"{text!r} is no id of {_UUID_TEXT_LENGTH} characters")
+        raise ValueError(f"{text!r} is not a valid id of {_UUID_TEXT_LENGTH} characters")
     return UUID(bytes=urlsafe_b64decode(text + "=="))
 
 
@@ -153,9 +158,9 @@ def _decode_lines(data: bytes, fields: int) -> Iterable[list[str]]:
         return
     lines = data.decode().splitlines()
     if lines[0] != _VERSION:
-        raise ValueError(f"version {lines[0]!r}, only {_VERSION} is known")
+        raise ValueError(f"unsupported version {lines[0]!r}, expected {_VERSION}")
     if len(lines) < 2 or int(lines[1]) != len(lines) - 2:
-        raise ValueError("the number of entries is not the one announced")
+        raise ValueError("the number of entries does not match the count in the file")
     for line in lines[2:]:
         parts = line.split()
         if len(parts) != fields:

@@ -108,12 +108,18 @@ class LogDirectory:
         """
         meta = cls.read_meta(disk, path)
         if meta is None:
-            raise LogDirectoryError(path, f"not formatted, it has no {META_PROPERTIES}")
+            raise LogDirectoryError(
+                path, f"the directory is not formatted: it has no {META_PROPERTIES}"
+            )
         if meta.node_id != node_id:
-            raise LogDirectoryError(path, f"belongs to node {meta.node_id}, this is node {node_id}")
+            raise LogDirectoryError(
+                path, f"the directory belongs to node {meta.node_id}, but this is node {node_id}"
+            )
         if cluster_id is not None and meta.cluster_id != cluster_id:
             raise LogDirectoryError(
-                path, f"belongs to cluster {meta.cluster_id}, this is cluster {cluster_id}"
+                path,
+                f"the directory belongs to cluster {meta.cluster_id}, but this is cluster "
+                f"{cluster_id}",
             )
         try:
             lock = disk.lock(f"{path}/{LOCK_FILE}")
@@ -174,7 +180,7 @@ class LogDirectory:
         Raises `CorruptLogError` or `OSError` if the log cannot be opened.
         """
         key = (topic, partition)
-        assert key not in self.logs, f"{topic}-{partition} is open"
+        assert key not in self.logs, f"the log of {topic}-{partition} is already open"
         log = PartitionLog.open(
             self.disk,
             self.log_path(topic, partition),
@@ -287,7 +293,9 @@ class LogDirectory:
         Return the directory's new path.
         """
         path = self._rename(topic, partition, unique, STRAY_SUFFIX)
-        _LOG.warning("%s: not in the metadata of this broker, set aside", path)
+        _LOG.warning(
+            "%s: set aside as stray, because the metadata does not assign it to this broker", path
+        )
         return path
 
     def _rename(self, topic: str, partition: int, unique: UUID, suffix: str) -> str:

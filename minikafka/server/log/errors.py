@@ -50,7 +50,7 @@ class BatchAroundStartError(Exception):
     """
 
     def __init__(self, base_offset: int) -> None:
-        super().__init__(f"a batch that begins at {base_offset}")
+        super().__init__(f"the batch at offset {base_offset} begins before the log start offset")
         self.base_offset = base_offset
 
 
@@ -62,4 +62,4 @@ def is_shortage(error: OSError) -> bool:
 def repair_hint(directory: str) -> str:
     """Return the instructions for repairing the partition in `directory`, for a log message."""
     command = f"minikafka storage repair {quote(directory)}"
-    return f"to skip what is broken, stop the node and run: {command}"
+    return f"to skip the corrupt data, stop the node and run: {command}"

@@ -24,7 +24,7 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 _LOG = logging.getLogger("minikafka.log")
 
 _FOR_EVER_MS = 2**62
-_WRONG_CRC = "the batch does not fit its CRC"
+_WRONG_CRC = "the batch does not match its CRC"
 _unpack_length = Struct(">8xi").unpack_from
 
 
@@ -47,16 +47,20 @@ def verify_preexisting(
         for at, header in walk_headers(segment.file, start, segment.size):
             # Also check the following batch, because it can reveal a wrong offset in the last one.
             if header.base_offset < next_offset:
-                raise NoBatchError(at, f"offset {header.base_offset} after {next_offset - 1}")
+                raise NoBatchError(
+                    at, f"offset {header.base_offset} follows offset {next_offset - 1}"
+                )
             if at >= end:
                 stop = at
                 break
             if header.next_offset > end_offset:
-                raise NoBatchError(at, f"a batch of offset {header.base_offset}, out of order")
+                raise NoBatchError(at, f"the batch at offset {header.base_offset} is out of order")
             epoch = epochs.at(header.base_offset)
             if 0 <= epoch != header.partition_leader_epoch:
                 raise NoBatchError(
-                    at, f"epoch {header.partition_leader_epoch} at an offset of epoch {epoch}"
+                    at,
+                    f"the batch has leader epoch {header.partition_leader_epoch}, but its offset "
+                    f"belongs to epoch {epoch}",
                 )
             next_offset = header.next_offset
     except NoBatchError as fault:
@@ -119,7 +123,11 @@ def verified_aborted_transactions(
         derived = _derive_aborted(segments, segment, snapshots)
         missing = sorted(set(derived).difference(known))
         if missing:
-            _LOG.error("%s: made anew, it lacks what the batches say: %s", index.path, missing)
+            _LOG.error(
+                "%s: rebuilding the transaction index, which lacks these aborted transactions: %s",
+                index.path,
+                missing,
+            )
             index.replace(derived)
             return derived
     return known

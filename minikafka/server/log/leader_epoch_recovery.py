@@ -31,7 +31,7 @@ def read_leader_epochs(disk: Disk, directory: str) -> LeaderEpochs | None:
     except FileNotFoundError:
         return LeaderEpochs()
     except ValueError as damage:
-        _LOG.error("%s: %s", path, damage)
+        _LOG.error("%s: the leader epoch checkpoint is corrupt: %s", path, damage)
         return None
 
 
@@ -50,12 +50,14 @@ def verified_leader_epochs(
         fault = _contradiction(epochs, segments, log_start_offset, log_end_offset)
         if fault is None:
             return epochs
-        _LOG.error("%s/%s: %s", directory, LEADER_EPOCHS, fault)
+        _LOG.error(
+            "%s/%s: the checkpoint does not match the log: %s", directory, LEADER_EPOCHS, fault
+        )
     found = _read_from_batches(
         segments, log_end_offset, NO_EPOCH if epochs is None else epochs.latest
     )
     if epochs is None or found.entries() != epochs.entries():
-        _LOG.error("%s/%s: made anew from the batches", directory, LEADER_EPOCHS)
+        _LOG.error("%s/%s: rebuilt from the batches in the log", directory, LEADER_EPOCHS)
         found.dirty = True
     return found
 
@@ -104,24 +106,27 @@ def _contradiction(
         # A power failure can leave an empty checkpoint file, which parses as having no entries.
         offset, epoch = max(oldest.base_offset, first_offset), oldest.partition_leader_epoch
         if epochs.at(offset) != epoch:
-            return f"offset {offset} is of epoch {epoch}, not {epochs.at(offset)}"
+            return f"offset {offset} has leader epoch {epoch}, not {epochs.at(offset)}"
     for epoch, start_offset in inside:
         first = _batch_reaching(segments, start_offset)
         if first is None or first.partition_leader_epoch < epoch:
-            return f"epoch {epoch} does not begin at {start_offset}"
+            return f"epoch {epoch} does not begin at offset {start_offset}"
         # Compaction may have removed the epoch's first batch. If the batch exists, it must match.
         begins_inside = first.base_offset < start_offset and start_offset != first_offset
         if begins_inside or (
             first.base_offset <= start_offset and first.partition_leader_epoch != epoch
         ):
-            return f"offset {start_offset} is of epoch {first.partition_leader_epoch}, not {epoch}"
+            return (
+                f"offset {start_offset} has leader epoch {first.partition_leader_epoch}, not "
+                f"{epoch}"
+            )
     for (epoch, _), (_, next_offset) in pairwise([*entries, (NO_EPOCH, log_end_offset)]):
         last = _batch_reaching(segments, next_offset - 1) if next_offset > first_offset else None
         if last is None or last.base_offset >= next_offset:
             continue
         if last.partition_leader_epoch != epoch:
             found = last.partition_leader_epoch
-            return f"offset {next_offset - 1} is of epoch {found}, not {epoch}"
+            return f"offset {next_offset - 1} has leader epoch {found}, not {epoch}"
     return None
 
 

@@ -40,7 +40,7 @@ class LeaderEpochs:
 
     def assign(self, epoch: int, start_offset: int) -> None:
         """Record that `epoch` starts at `start_offset`, and remove any conflicting entries."""
-        assert epoch >= 0, "a leader epoch is not negative"
+        assert epoch >= 0, "a leader epoch must not be negative"
         if self._epochs and epoch == self._epochs[-1] and start_offset >= self._starts[-1]:
             return
         while self._epochs and (self._epochs[-1] >= epoch or self._starts[-1] >= start_offset):

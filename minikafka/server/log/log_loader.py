@@ -129,7 +129,12 @@ def _remove_leftovers(disk: Disk, directory: str, names: dict[str, FileStatus]) 
     for suffix in (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX):
         for base in _offsets_of(names, suffix):
             if base not in logs:
-                _LOG.warning("%s/%020d%s: deleted, it has no .log", directory, base, suffix)
+                _LOG.warning(
+                    "%s/%020d%s: deleted this index because its segment has no .log file",
+                    directory,
+                    base,
+                    suffix,
+                )
                 disk.unlink(f"{directory}/{base:020d}{suffix}")
                 del names[f"{base:020d}{suffix}"]
 
@@ -197,7 +202,7 @@ def _ends_with_whole_batch(active: Segment, loaded: LoadedLog, may_have_gaps: bo
     try:
         loaded.log_end_offset = _end_offset(active, may_have_gaps)
     except CorruptLogError as fault:
-        _LOG.error("%s: not what a clean stop leaves, recovering the segment", fault)
+        _LOG.error("%s: the log is damaged despite a clean shutdown; recovering the segment", fault)
         return False
     finally:
         active.is_corruption_logged = False
@@ -234,12 +239,16 @@ def _end_offset_from(
     """
     end_offset = segment.base_offset
     if expected_last_offset >= 0 and position >= segment.size:
-        raise NoBatchError(position, f"the file has {segment.size} bytes")
+        raise NoBatchError(
+            position, f"the index points past the end of the file ({segment.size} bytes)"
+        )
     for at, header in walk_headers(segment.file, position, segment.size):
         is_gap = header.base_offset > end_offset and (at > position or not position)
         if header.base_offset < end_offset or (is_gap and not may_have_gaps):
-            raise NoBatchError(at, f"offset {header.base_offset} after {end_offset - 1}")
+            raise NoBatchError(at, f"offset {header.base_offset} follows offset {end_offset - 1}")
         end_offset = header.next_offset
         if at == position and 0 <= expected_last_offset != end_offset - 1:
-            raise NoBatchError(at, f"a batch ends at {end_offset - 1}, indexed otherwise")
+            raise NoBatchError(
+                at, f"a batch ends at offset {end_offset - 1}, which contradicts the index"
+            )
     return end_offset

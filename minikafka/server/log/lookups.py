@@ -57,7 +57,7 @@ def _search(segment: Segment, timestamp: int, start_offset: int) -> RecordPositi
     known, relative = segment.time_index.lookup(timestamp)
     entry = TimeEntry(known, segment.base_offset + relative)
     if (known, relative) != (-1, 0) and not has_time(segment, entry):
-        segment.rebuild_indexes(f"no batch of time {known} at offset {entry.offset}")
+        segment.rebuild_indexes(f"no batch has timestamp {known} at offset {entry.offset}")
         relative = segment.time_index.lookup(timestamp)[1]
     from_offset = segment.base_offset + relative
     relative_start = max(from_offset, start_offset) - segment.base_offset
@@ -75,7 +75,7 @@ def _search_batch(
 ) -> RecordPosition | None:
     batch = segment.file.pread(header.size_bytes, position)
     if not has_valid_crc(batch):
-        reason = f"the CRC of the batch at offset {header.base_offset}"
+        reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise CorruptLogError(segment.files.path(LOG_SUFFIX), position, reason)
     try:
         records = decode_records(batch)

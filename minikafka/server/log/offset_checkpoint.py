@@ -27,7 +27,7 @@ class OffsetCheckpoint:
         except FileNotFoundError:
             pass
         except ValueError as fault:
-            _LOG.error("%s: damaged (%s), going on without it", self._path, fault)
+            _LOG.error("%s: ignoring this damaged checkpoint (%s)", self._path, fault)
         self.durable = dict(self.offsets)
         self._partitions: list[TopicPartition] = []
         self._template = offsets_template(self._partitions)

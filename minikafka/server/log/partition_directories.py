@@ -65,11 +65,13 @@ def scan_partitions(
             future.append(path)
             continue
         if name.endswith(STRAY_SUFFIX) and "." in name:
-            _LOG.warning("%s: left alone", path)
+            _LOG.warning("%s: ignoring this stray partition directory", path)
             continue
         topic, dash, partition = name.rpartition("-")
         if not topic or not dash or not partition.isdigit():
-            raise LogDirectoryError(path, "no partition's directory; move it elsewhere")
+            raise LogDirectoryError(
+                path, "this is not a partition directory; move it out of the log directory"
+            )
         if topic != METADATA_TOPIC:
             topic_id = _topic_id(disk, path, was_clean=was_clean)
             found.append(FoundPartition(topic, int(partition), path, topic_id))
@@ -86,5 +88,5 @@ def _topic_id(disk: Disk, path: str, *, was_clean: bool) -> UUID | None:
         if was_clean:
             raise LogDirectoryError(file, str(fault)) from fault
         # A log's first flush also makes this file durable, so this log was never flushed.
-        _LOG.warning("%s: %s, as a loss of power leaves it", file, fault)
+        _LOG.warning("%s: %s; the file was probably lost in a power failure", file, fault)
         return None

@@ -81,7 +81,10 @@ def recover(
         segment = segments[at]
         if at > first:
             if segment.base_offset != end and not may_have_gaps:
-                reason = f"the log ends at {end}, and nothing leads to {segment.base_offset}"
+                reason = (
+                    f"the log ends at offset {end}, but the next segment starts at "
+                    f"{segment.base_offset}"
+                )
                 if end < keep_below:
                     raise CorruptLogError(segment.files.path(LOG_SUFFIX), 0, reason)
                 _drop_from(cut_files, segments, at, reason)
@@ -96,7 +99,7 @@ def recover(
             # A file that only ends early may have been copied while it was being written.
             if end < keep_below and not (cut.is_torn and segment is segments[-1]):
                 raise CorruptLogError(segment.files.path(LOG_SUFFIX), segment.size, fault)
-            _drop_from(cut_files, segments, at + 1, "the log was cut before it")
+            _drop_from(cut_files, segments, at + 1, "the log was truncated before this segment")
             _cut_segment(cut_files, segment, end, fault, cut)
             break
     loaded.log_end_offset = end
@@ -129,7 +132,8 @@ def _cut_segment(
                 raise
             kept = f"{cut}, not kept: {error.strerror}"
     _LOG.warning(
-        "%s: cut at offset %d, %d bytes dropped from byte %d on: %s; they hold %s",
+        "%s: truncated at offset %d, removing %d bytes from position %d: %s; the removed data "
+        "contains %s",
         segment.files.path(LOG_SUFFIX),
         end_offset,
         file.size - segment.size,
@@ -152,7 +156,7 @@ def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: st
         segment.close()
         if cut.end:
             kept = f"{cut}, kept in {cut_files.keep_file(path, segment.base_offset)}"
-        _LOG.warning("%s: deleted, %s; it holds %s", path, reason, kept)
+        _LOG.warning("%s: deleted because %s; the segment contained %s", path, reason, kept)
         segment.files.remove()
     del segments[at:]
     if dropped:
@@ -203,7 +207,10 @@ class SegmentRecovery:
                 if previous is not None:
                     if self._contradict(previous[0], header):
                         previous = None
-                        raise NoBatchError(position, "two batches that contradict each other")
+                        raise NoBatchError(
+                            position,
+                            "two consecutive batches have conflicting offsets or leader epochs",
+                        )
                     self._accept(segment, *previous)
                     previous = None
                 self._require_in_order(segment, position, header, next_base)
@@ -212,7 +219,10 @@ class SegmentRecovery:
             fault = found.reason
         if previous is not None:
             if fault is None and following is not None and self._contradict(previous[0], following):
-                return self._end_offset, "the next segment contradicts the last batch"
+                return (
+                    self._end_offset,
+                    "the last batch conflicts with the first batch of the next segment",
+                )
             if following is None:
                 self._warn_of_unconfirmed_epoch(segment, previous[0])
             self._accept(segment, *previous)
@@ -227,7 +237,8 @@ class SegmentRecovery:
         epoch = last.partition_leader_epoch
         if 0 <= self._known_epoch < epoch and self._epoch < epoch:
             _LOG.warning(
-                "%s: only the last batch, at offset %d, is of leader epoch %d",
+                "%s: keeping the last batch at offset %d, although its leader epoch %d is not in "
+                "the checkpoint",
                 segment.files.path(LOG_SUFFIX),
                 last.base_offset,
                 epoch,
@@ -253,10 +264,12 @@ class SegmentRecovery:
             or last_offset - segment.base_offset > MAX_RELATIVE_OFFSET
             or last_offset >= next_base
         ):
-            raise NoBatchError(position, f"offset {offset} where {expected} is the next")
+            raise NoBatchError(position, f"expected offset {expected} but found {offset}")
         epoch = header.partition_leader_epoch
         if epoch < self._epoch:
-            raise NoBatchError(position, f"leader epoch {epoch} after {self._epoch}")
+            raise NoBatchError(
+                position, f"leader epoch {epoch} follows the newer epoch {self._epoch}"
+            )
 
     def _accept(self, segment: Segment, header: BatchHeader, batch: memoryview) -> None:
         self._end_offset = header.next_offset

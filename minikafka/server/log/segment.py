@@ -148,7 +148,7 @@ class Segment:
             try:
                 data = self.files.read(INDEX_SUFFIX) if self.size else b""
             except FileNotFoundError:
-                return self.rebuild_indexes("it is missing")[0]
+                return self.rebuild_indexes("the offset index is missing")[0]
             self._index = OffsetIndex.decode(data)
         return self._index
 
@@ -174,7 +174,9 @@ class Segment:
         timestamp, relative_offset = self.time_index.last()
         self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
         if timestamp >= 0 and not has_time(self, self.largest):
-            self.rebuild_indexes(f"no batch of time {timestamp} at {self.largest.offset}")
+            self.rebuild_indexes(
+                f"no batch has timestamp {timestamp} at offset {self.largest.offset}"
+            )
             return
         for position, header in self.headers():
             if position == 0:

@@ -259,7 +259,7 @@ class LogSegments:
         complete the other's swap (see `log_loader`).
         """
         at = self.all.index(old[0])
-        assert self.all[at : at + len(old)] == list(old), "segments that follow each other"
+        assert self.all[at : at + len(old)] == list(old), "the replaced segments must be adjacent"
         assert self.active is not old[-1], "the active segment is never replaced"
         segment = Segment(
             self._disk,

@@ -216,7 +216,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def _close_if_drained(self) -> None:
         if not (self.closed or self.responses or self.mute_state.reasons & SENDING):
-            self.close("the broker shuts down", logging.DEBUG)
+            self.close("the broker is shutting down", logging.DEBUG)
 
     def close(self, reason: str, level: int = logging.INFO) -> None:
         """Log `reason` and close the connection, after sending the responses already completed."""

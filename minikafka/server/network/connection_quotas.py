@@ -111,11 +111,11 @@ class ConnectionQuotas:
         """Count a new connection, or return a `Refusal` if its IP address is over a limit."""
         limit = self.ip_rates.get(ip, self.default_ip_rate)
         if limit is not None and (wait_ms := self._record_ip(ip, limit, now_ms)):
-            return Refusal(f"connection_creation_rate is {limit} for {ip}", wait_ms)
+            return Refusal(f"{ip} exceeds its connection_creation_rate of {limit}", wait_ms)
         count = self.by_ip.get(ip, 0)
         allowed = self._limits.connections_allowed_from(ip)
         if count >= allowed:
-            return Refusal(f"max.connections.per.ip is {allowed} for {ip}")
+            return Refusal(f"{ip} has reached max.connections.per.ip ({allowed})")
         self.by_ip[ip] = count + 1
         self.by_listener[listener] = self.by_listener.get(listener, 0) + 1
         self.total += 1

@@ -65,7 +65,9 @@ class DescriptorQuota:
         while self._idle:
             connection = self._idle.pop()
             if not connection.closed and _may_go(connection, now):
-                connection.abort("idle, and another one needs its file descriptor")
+                connection.abort(
+                    "the connection is idle and a new connection needs its file descriptor"
+                )
                 return True
         return False
 
@@ -76,9 +78,10 @@ class DescriptorQuota:
         if now >= self._next_warning_s and open_ones:
             self._next_warning_s = now + _WARN_EVERY_S
             logger.warning(
-                "%d connections are all that the limit of %d open files leaves room for: idle ones "
-                "are closed and new ones wait; raise it (ulimit -n, LimitNOFILE=). "
-                "Most are from %s",
+                "%d connections is the most that the limit of %d open files allows: idle "
+                "connections "
+                "are closed and new ones must wait. Raise the limit (ulimit -n, LimitNOFILE=). "
+                "Most connections are from %s",
                 self._count_sockets() + len(self.arriving),
                 descriptor_shares().limit,
                 max(self._quotas.by_ip, key=self._quotas.by_ip.__getitem__),
@@ -92,4 +95,4 @@ def _may_go(connection: Connection, now: float) -> bool:
 
 
 def _arrival_failed(name: str, error: BaseException) -> None:
-    logger.warning("a connection was lost as it was accepted: %r", error)
+    logger.warning("a connection was lost while it was being accepted: %r", error)

@@ -140,7 +140,7 @@ class Exchange:
             self.state = DONE
             release_regions(parts)
             return
-        assert self.state < READY, "an exchange is answered once"
+        assert self.state < READY, "an exchange must be answered only once"
         if queue:
             self.state = READY
             self._parts = parts

@@ -83,7 +83,10 @@ class Handshakes:
                 if len(self._begun) > BEGUN_MAX:
                     oldest = next(iter(self._begun))
                     self.remove(oldest)
-                    oldest.give_up(f"the oldest of {BEGUN_MAX} unfinished TLS handshakes")
+                    oldest.give_up(
+                        f"more than {BEGUN_MAX} TLS handshakes are in progress, and this is the "
+                        "oldest"
+                    )
                 handshake.step()
                 if self._loop.time() >= until:
                     break

@@ -200,7 +200,8 @@ def warn_of_unauthenticated(addresses: Sequence[str]) -> None:
     """Log a warning about listeners that accept unauthenticated remote clients, if any."""
     if addresses:
         logger.warning(
-            "listens beyond loopback without authentication: whoever reaches %s gets in, as "
+            "listening beyond loopback without authentication: anyone who can reach %s can "
+            "connect as "
             "User:ANONYMOUS",
             ", ".join(addresses),
         )
@@ -217,7 +218,11 @@ async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
         try:
             addresses = await loop.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:  # The host is unknown or its name is invalid.
-            logger.warning("the limit on connections from %s does not act: %s", host, error)
+            logger.warning(
+                "ignoring the connection limit for host %s, which cannot be resolved: %s",
+                host,
+                error,
+            )
             continue
         found |= dict.fromkeys((str(address[4][0]) for address in addresses), limit)
     return found
@@ -230,7 +235,7 @@ def _moved_along(told: Listener, first: Listener, now: Listener) -> Listener:
 
 
 def _too_early(exchange: Exchange, frame: memoryview) -> None:
-    raise AssertionError("nobody is let in before `accept`")
+    raise AssertionError("a request arrived before `accept` was called")
 
 
 def network_limits(settings: BrokerSettings) -> NetworkLimits:

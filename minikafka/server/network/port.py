@@ -111,7 +111,9 @@ class Port:
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError as error:
-                logger.warning("%s accepts no connections for now: %s", self._listener, error)
+                logger.warning(
+                    "listener %s temporarily cannot accept connections: %s", self._listener, error
+                )
                 self._pause()
                 return
             self._hand_to_loop(accepted)

@@ -227,9 +227,9 @@ class SendfileSender:
         if size == 0:
             return 0
         if not region.intact:
-            raise RegionLostError("a file was cut below a region to be sent")
+            raise RegionLostError("a log file was truncated while its data was being sent")
         fd = region.file.fileno()
-        assert fd is not None, "sendfile is chosen for files with a descriptor"
+        assert fd is not None, "sendfile requires a file descriptor"
         start = region.position + self.position
         try:
             sent = os.sendfile(self._socket.fileno(), fd, start, size)
@@ -238,7 +238,7 @@ class SendfileSender:
                 raise SendfileRefusedError(str(error)) from error
             raise
         if sent == 0:
-            raise RegionLostError("a file ends within a region to be sent")
+            raise RegionLostError("a log file is shorter than the range that is being sent")
         return sent
 
     def take_rest(self) -> tuple[deque[Part], int]:
@@ -284,8 +284,8 @@ def release_regions(parts: Iterable[Part]) -> None:
 def read_region(region: FileRegion, position: int, size: int) -> bytes:
     """Read exactly `size` bytes from a region. Raises `RegionLostError` or `OSError`."""
     if not region.intact:
-        raise RegionLostError("a file was cut below a region to be sent")
+        raise RegionLostError("a log file was truncated while its data was being sent")
     data = region.read(position, size)
     if len(data) != size:
-        raise RegionLostError("a file ends within a region to be sent")
+        raise RegionLostError("a log file is shorter than the range that is being sent")
     return data

@@ -194,14 +194,16 @@ class RequestReceiver:
 
     def memory_granted(self, size: int) -> None:
         """Resume reading after the memory pool has granted `size` bytes. See `MemoryPool.grow`."""
-        assert self._buffer is not None, "only a frame on its way in waits for memory"
+        assert self._buffer is not None, "only a partially received request can wait for memory"
         self._buffer.grant(size)
         self.active = True
         self._queue.connection.unmute(OUT_OF_MEMORY)
 
     def abort_slow_request(self) -> None:
         """Abort the connection because its slow request holds memory that others need."""
-        self._queue.connection.abort("too slow a request, and others wait for its memory")
+        self._queue.connection.abort(
+            "the request is arriving too slowly and other connections need its memory"
+        )
 
     def drop(self) -> None:
         """Discard all received data that has not been processed, and free its memory."""
@@ -253,8 +255,10 @@ class RequestReceiver:
 
 def _size_refused(size: int, limit: int) -> ProtocolError:
     if size >> 16 == _TLS_HANDSHAKE:
-        return ProtocolError("the client speaks TLS, and this listener plaintext")
-    return ProtocolError(f"a request of {size} bytes: 1 to {limit} are allowed")
+        return ProtocolError("the client uses TLS, but this listener expects plaintext")
+    return ProtocolError(
+        f"invalid request size of {size} bytes: the size must be between 1 and {limit}"
+    )
 
 
 def _starts_with_whole_frame(data: memoryview) -> bool:

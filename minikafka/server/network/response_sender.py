@@ -166,7 +166,11 @@ class ResponseSender:
         self._connection.unmute(SENDING)
 
     def _refuse_sendfile(self, error: Exception) -> None:
-        logger.warning("%s:%d: no sendfile, reading instead: %s", *self._connection.peer, error)
+        logger.warning(
+            "%s:%d: sendfile failed, falling back to read and write: %s",
+            *self._connection.peer,
+            error,
+        )
         self._send_path = "write"
 
     def _pump_soon(self) -> None:

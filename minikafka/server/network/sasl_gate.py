@@ -42,10 +42,13 @@ class PendingLogins:
     def add(self, connection: ClientConnection) -> None:
         """Start the authentication timeout for a new connection."""
         if len(self._timers) >= PENDING_MAX:
-            self._evict(next(iter(self._timers)), f"{PENDING_MAX} connections have not logged in")
+            self._evict(
+                next(iter(self._timers)),
+                f"{PENDING_MAX} connections have not authenticated, and this is the oldest",
+            )
         # Log the timeout at debug level, because controllers and port monitors connect without
         # sending.
-        reason = f"no login within {LOGIN_TIMEOUT_S:g} s"
+        reason = f"the client did not authenticate within {LOGIN_TIMEOUT_S:g} s"
         self._timers[connection] = self._loop.call_later(
             LOGIN_TIMEOUT_S, connection.abort, reason, logging.DEBUG
         )
@@ -60,7 +63,10 @@ class PendingLogins:
         self._held[connection] = size
         while self._held_bytes > PENDING_MAX_BYTES and len(self._held) > 1:
             largest = max(self._held, key=self._held.__getitem__)
-            self._evict(largest, "no login yet, and others need the memory of its request")
+            self._evict(
+                largest,
+                "the client has not authenticated and other connections need its request memory",
+            )
 
     def remove(self, connection: ClientConnection) -> None:
         """Stop tracking a connection that has authenticated or closed. Ignore unknown ones."""
@@ -130,7 +136,7 @@ class SaslGate:
 
     def _begin_session(self) -> None:
         principal = self._authenticator.principal
-        assert principal is not None, "a session is somebody's"
+        assert principal is not None, "a SASL session must have a principal"
         self._connection.principal = principal
         self._pending.remove(self._connection)
         if self._authenticator.session_end_ms == float("inf"):
@@ -139,4 +145,4 @@ class SaslGate:
     def _refuse(self, exchange: Exchange, frame: bytes | None) -> None:
         if frame is not None:
             exchange.answer([frame])
-        self._connection.close("its login was refused", logging.DEBUG)
+        self._connection.close("authentication failed", logging.DEBUG)

@@ -126,7 +126,7 @@ class Server:
         acceptor.close()
         self.quotas.listeners.discard(name)
         for connection in list(acceptor.waiting):
-            connection.abort(f"there is no listener {name} any more", logging.DEBUG)
+            connection.abort(f"listener {name} was removed", logging.DEBUG)
         for connection in list(self.connections):
             if connection.listener == name:
                 connection.drain()
@@ -156,7 +156,7 @@ class Server:
         """Admit or queue a new connection and return None, or return the reason to reject it."""
         if self._draining:
             self.refused_count += 1
-            return "the broker shuts down"
+            return "the broker is shutting down"
         now = self.loop.time()
         acceptor = self._acceptors.get(connection.listener)
         if acceptor is None or acceptor.may_enter_now(connection, int(now * 1000)):
@@ -164,7 +164,7 @@ class Server:
         if len(acceptor.waiting) > WAITING_MAX:
             del acceptor.waiting[connection]
             self.refused_count += 1
-            return f"{WAITING_MAX} others wait on its listener already"
+            return f"{WAITING_MAX} other connections are already waiting on this listener"
         return None
 
     def _enter(self, connection: Connection, now: float) -> str | None:
@@ -206,7 +206,10 @@ class Server:
         closable = [c for c in self.connections if not self.quotas.is_protected(c.listener)]
         closable.sort(key=lambda c: (c.busy, c.receiver.active or c.sender.active, c.quiet_since))
         for connection in closable[:count]:
-            connection.abort(f"idle, and max.connections is {self.limits.max_connections}")
+            connection.abort(
+                "the connection is idle and the broker is over "
+                f"max.connections={self.limits.max_connections}"
+            )
 
     def forget(self, connection: Connection) -> None:
         """Remove a closed connection, whether it was admitted, waiting or throttled."""
@@ -234,7 +237,9 @@ class Server:
         except TimeoutError:
             busy_count = sum(not connection.closed for connection in self.connections)
             if busy_count:
-                logger.info("%d connections are still busy and closed now", busy_count)
+                logger.info(
+                    "closing %d connections that still have requests in progress", busy_count
+                )
         self.close()
         await self._until_empty()
         while self.descriptors.arriving:  # Sockets that are still being accepted will be rejected.
@@ -252,7 +257,7 @@ class Server:
             self._idle_check_timer.cancel()
             self._idle_check_timer = None
         for connection in list(self.connections):
-            connection.abort("the broker shuts down", logging.DEBUG)
+            connection.abort("the broker is shutting down", logging.DEBUG)
 
     def _stop_listening(self) -> None:
         self._draining = True
@@ -262,7 +267,7 @@ class Server:
             acceptor.close()
             outside += acceptor.waiting
         for connection in outside:
-            connection.abort("the broker shuts down", logging.DEBUG)
+            connection.abort("the broker is shutting down", logging.DEBUG)
 
     # --- idle connections
 
@@ -291,13 +296,16 @@ class Server:
             quiet_s = now - connection.quiet_since
             if connection.closed:
                 if quiet_s >= short_s:
-                    connection.abort("its last answers were not taken", logging.DEBUG)
+                    connection.abort("the client did not read its last responses", logging.DEBUG)
             elif quiet_s >= idle_s:
                 self.idle_closed_count += 1
                 connection.abort("idle", logging.DEBUG)
             elif is_short and connection.receiver.buffer_bytes and quiet_s >= short_s:
                 self.idle_closed_count += 1
-                connection.abort("half a request and silence, and others wait for its memory")
+                connection.abort(
+                    "the client stalled in the middle of a request and other connections need "
+                    "its memory"
+                )
         if is_short:
             self._limit_overdraft(now)
         else:

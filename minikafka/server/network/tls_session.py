@@ -69,9 +69,9 @@ class TlsSession:
         on failure, and `records` then returns the alert to send.
         """
         if not self._is_tls:
-            self.refuse("the client speaks plaintext, and this listener TLS")
+            self.refuse("the client uses plaintext, but this listener expects TLS")
         if self.handshake_bytes > _HANDSHAKE_MAX_BYTES:
-            self.refuse(f"it takes more than {_HANDSHAKE_MAX_BYTES} bytes")
+            self.refuse(f"the handshake is larger than {_HANDSHAKE_MAX_BYTES} bytes")
         if self._contexts is None:
             self._contexts = contexts
             self._tls = contexts.server.wrap_bio(self._incoming, self._outgoing, server_side=True)
@@ -97,7 +97,7 @@ class TlsSession:
 
     def principal(self) -> KafkaPrincipal:
         """Return the principal from the client's certificate. Raises `HandshakeRefused`."""
-        assert self._contexts is not None, "the handshake is done"
+        assert self._contexts is not None, "the handshake must be complete"
         try:
             return self._contexts.principal_of(self._tls.getpeercert(binary_form=True))
         except HandshakeRefused:

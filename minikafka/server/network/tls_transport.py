@@ -102,7 +102,7 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._state is _State.HANDSHAKE and self._session.handshake_bytes:
-            self._log_failure("the client has gone in the middle of it")
+            self._log_failure("the client disconnected during the handshake")
         if self._linger is not None:
             self._linger.cancel()
         self._end()
@@ -233,7 +233,7 @@ class TlsTransport(asyncio.BufferedProtocol):
                 size, has_more = session.decrypt(connection.get_buffer(-1))
             except ssl.SSLError as error:
                 self._send_records()
-                connection.abort(f"TLS has failed: {tls_reason(error)}")
+                connection.abort(f"TLS error: {tls_reason(error)}")
                 return
             if size:
                 connection.buffer_updated(size)

@@ -159,7 +159,7 @@ class DelayedFetch:
                 results.append((fetch, read))
                 continue
             partition = fetch.partition
-            assert partition is not None, "it has been read"
+            assert partition is not None, "a partition that was read must have a replica"
             if read is None:
                 read = without_records(partition, [] if params.reads_committed else None)
             if read.size:

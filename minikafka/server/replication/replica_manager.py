@@ -296,7 +296,7 @@ class ReplicaManager:
         try:
             self.log_manager.log_moved(topic, index, directory, log.settings.file_delete_delay_ms)
         except OSError as error:
-            assert before is not None, "it was served from there"
+            assert before is not None, "the replica must have had a directory before the move"
             self.directory_failed(before, error)
 
     # -- failures and shutdown ----------------------------------------------------------------

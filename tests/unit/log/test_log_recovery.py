@@ -201,7 +201,7 @@ def test_a_torn_tail_under_a_clean_marker_is_repaired_too(
     again = open_log(directory, clean=True, **SMALL)
     assert again.log_end_offset == 145
     assert again.producers.entries[7].last_sequence == 144
-    assert "cut at offset 145" in caplog.text
+    assert "truncated at offset 145" in caplog.text
 
 
 def test_after_a_clean_stop_the_last_five_batches_are_known(directory: Path) -> None:
@@ -347,7 +347,7 @@ def test_a_last_batch_that_alone_speaks_of_its_epoch_is_kept_and_told_of(
     again = open_log(directory)
     assert again.log_end_offset == 10
     assert again.leader_epochs.entries() == [(1, 0), (2, 5)]
-    assert "only the last batch, at offset 5, is of leader epoch 2" in caplog.text
+    assert "keeping the last batch at offset 5, although its leader epoch 2" in caplog.text
 
 
 @pytest.mark.parametrize(

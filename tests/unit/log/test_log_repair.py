@@ -186,8 +186,8 @@ def test_recovery_keeps_what_it_cuts(
     open_log(folder).close()
     kept = sorted(folder.glob("*.cut"))
     assert b"".join(path.read_bytes() for path in (folder / FIRST, *kept)) == whole
-    assert f"6 readable records of offsets 6 to 11, kept in {kept[0]}" in caplog.text
-    assert f"12 readable records of offsets 12 to 23, kept in {kept[1]}" in caplog.text
+    assert f"6 readable records at offsets 6 to 11, kept in {kept[0]}" in caplog.text
+    assert f"12 readable records at offsets 12 to 23, kept in {kept[1]}" in caplog.text
     capfd.readouterr()
     assert main(["dump-log", "--json", "--deep-iteration", *map(str, kept)]) == 1
     lines = map(json.loads, capfd.readouterr().out.splitlines())

@@ -106,7 +106,7 @@ async def test_it_begins_anew_when_it_is_given_up(
     assert "lone-0. Is a disk not mounted" in caplog.text
     broker.change("lone", directories=[UNASSIGNED])
     assert end_of(broker, "lone") == 0
-    assert "lone-0 begins anew, without what it held" in caplog.text
+    assert "lone-0 restarts with an empty log" in caplog.text
 
 
 async def test_a_directory_that_fails_while_it_runs_may_be_given_up_too(two_disks: Any) -> None:

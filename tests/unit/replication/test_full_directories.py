@@ -58,7 +58,7 @@ async def test_a_refused_batch_is_taken_when_there_is_room(
     refused(simulated, partition, made)
     fill(sim_disk, leave_bytes=50)
     refused(simulated, partition, made)
-    assert caplog.text.count("has no room") == 1
+    assert caplog.text.count("has run out of disk space") == 1
     empty(sim_disk)
     assert append(partition, made) == 0
     fill(sim_disk)

@@ -115,7 +115,9 @@ async def test_a_damaged_log_is_reported_once_and_the_others_go_on(
         await cleaning.wake()
     damage, line = [found for found in caplog.records if found.levelno == logging.ERROR]
     assert "minikafka storage repair" in damage.getMessage()
-    assert line.getMessage().startswith("damaged-0: not compacted any more: ")
+    assert line.getMessage().startswith(
+        "damaged-0: compaction failed and is disabled for this log until a restart: "
+    )
     assert texts(sound) == ["1 key=1"]
     assert path.read_bytes() == data
 

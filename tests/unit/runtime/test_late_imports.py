@@ -101,7 +101,7 @@ async def test_files_that_go_meanwhile_are_told(
     reading = pin_modules(["lately"])
     unlink_all(package)
     await reading
-    assert "an upgrade will need a restart at once" in caplog.text
+    assert "restart immediately after any upgrade" in caplog.text
 
 
 @pytest.mark.parametrize("temporary", ["data", "missing"])

@@ -17,7 +17,7 @@ def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generato
     batch = segment.file.pread(header.size_bytes, position)
     yield len(batch)
     if compute_crc(batch) != header.crc:
-        reason = f"the CRC of the batch at offset {header.base_offset}"
+        reason = f"the CRC of the batch at offset {header.base_offset} is wrong"
         raise segment.corrupt(NoBatchError(position, reason))
     return batch
 

@@ -96,7 +96,7 @@ async def compact(
         for group in work.groups():
             await walk(work.rewrite(group))
             cleaned = work.cleaned
-            assert cleaned is not None, "a group leaves a segment"
+            assert cleaned is not None, "rewriting a group must produce a segment"
             await cleaned.flush()
             work.require_unchanged(is_open())
             work.swap(group)
@@ -225,7 +225,7 @@ class Compaction:
 
     def swap(self, group: Group) -> None:
         """Replace the segments of `group` with the new segment, which must already be flushed."""
-        assert self.cleaned is not None, "written by `rewrite`"
+        assert self.cleaned is not None, "`rewrite` must be called before `swap`"
         old = [segment for segment, _ in group]
         segment = self._log.replace_segments(old, self.cleaned)
         if old[0] is self._first:

@@ -123,7 +123,7 @@ class OffsetMap:
                     key = blake2b(key, digest_size=_DIGEST_BYTES).digest()
                 recent[key] = offset
         if at > len(data):
-            raise MalformedRecordError("the last record is cut short")
+            raise MalformedRecordError("the last record of the batch is truncated")
         return at
 
     def newest_offsets(self) -> Iterator[Iterable[int]]:
@@ -149,7 +149,7 @@ def _find_key(data: bytes, at: int) -> tuple[int, int, int]:
     """Return (key length, key position, record end) for the record at `at` in any encoding."""
     length, at = read_varint(data, at)
     if length < 0:
-        raise MalformedRecordError("negative length of a record")
+        raise MalformedRecordError("a record has a negative length")
     end = at + length
     for _delta in ("timestamp", "offset"):
         at += 1

@@ -19,7 +19,7 @@ def record_offsets(header: BatchHeader) -> range:
     the same.
     """
     if header.record_count > header.last_offset_delta + 1:
-        raise MalformedRecordError("more records than offsets")
+        raise MalformedRecordError("the batch has more records than offsets")
     return range(header.base_offset, header.base_offset + header.record_count)
 
 
@@ -37,9 +37,9 @@ def record_bounds(data: bytes, at: int, left: int) -> Sequence[int]:
         else:
             length, at = read_varint(data, at)
             if length < 0:
-                raise MalformedRecordError("negative length of a record")
+                raise MalformedRecordError("a record has a negative length")
             at += length
         bounds.append(at)
     if at > len(data):
-        raise MalformedRecordError("the last record is cut short")
+        raise MalformedRecordError("the last record of the batch is truncated")
     return bounds

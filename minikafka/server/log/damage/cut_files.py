@@ -35,9 +35,9 @@ class CutBytes(NamedTuple):
 
     def __str__(self) -> str:
         if self.first_offset < 0:
-            return "no whole batch"
+            return "no complete batch"
         offsets = f"offsets {self.first_offset} to {self.last_offset}"
-        return f"{self.record_count} readable records of {offsets}"
+        return f"{self.record_count} readable records at {offsets}"
 
 
 def examine_cut(file: DataFile, position: int, base_offset: int) -> CutBytes:

@@ -59,11 +59,11 @@ def scan_for_damage(
 
 def _whole_batch(read: Read, position: int, end: int) -> BatchHeader:
     if end - position < HEADER_BYTES:
-        raise NoBatchError(position, "the file ends inside of a header")
+        raise NoBatchError(position, "the file ends in the middle of a batch header")
     header = read_header(read(HEADER_BYTES, position))
     check_header(header, position, end)
     if not has_valid_crc(read(header.size_bytes, position)):
-        raise NoBatchError(position, "the batch does not fit its CRC")
+        raise NoBatchError(position, "the batch does not match its CRC")
     return header
 
 

@@ -49,7 +49,10 @@ def rebuild_producers(
             try:
                 _replay(segment, producers, start, end_offset)
             except CorruptLogError as fault:
-                _LOG.error("producer state passes over a part of the log: %s", fault)
+                _LOG.error(
+                    "skipping a corrupt part of the log while rebuilding the producer state: %s",
+                    fault,
+                )
 
 
 def _replay(segment: Segment, producers: ProducerStates, start: int, end_offset: int) -> None:
@@ -87,7 +90,7 @@ def earlier_batches(segments: Sequence[Segment], producer: ProducerState) -> lis
                 ):
                     found.update(header, header.base_offset)
     except CorruptLogError as fault:
-        _LOG.error("a producer's earlier batches are not found: %s", fault)
+        _LOG.error("cannot read a producer's earlier batches to check for duplicates: %s", fault)
         return []
     known = found.entries.get(producer.producer_id)
     return [] if known is None else known.batches

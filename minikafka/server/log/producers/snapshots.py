@@ -62,14 +62,16 @@ def decode_snapshot(data: bytes) -> list[ProducerState]:
         version, crc = _PREFIX.unpack_from(data)
         (count,) = _COUNT.unpack_from(data, _PREFIX.size)
     except StructError:
-        raise ValueError("too short") from None
+        raise ValueError("the snapshot is too short") from None
     body = memoryview(data)[_PREFIX.size :]
     if version != _VERSION:
-        raise ValueError(f"version {version}, only {_VERSION} is known")
+        raise ValueError(f"unsupported version {version}, expected {_VERSION}")
     if crc32c(body) != crc:
-        raise ValueError("its CRC does not fit")
+        raise ValueError("the snapshot does not match its CRC")
     if len(body) != _COUNT.size + count * _ENTRY.size:
-        raise ValueError(f"{len(data)} bytes do not hold {count} producers")
+        raise ValueError(
+            f"the snapshot has {len(data)} bytes, which is the wrong size for {count} producers"
+        )
     return [_entry(*fields) for fields in _ENTRY.iter_unpack(body[_COUNT.size :])]
 
 

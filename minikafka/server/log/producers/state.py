@@ -130,7 +130,8 @@ class ProducerStates:
         if sequence > (0 if is_new else verified.lowest_sequence):
             raise KafkaError(
                 ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
-                f"producer {header.producer_id} begins a transaction with sequence {sequence}",
+                f"producer {header.producer_id} cannot begin a transaction with sequence number "
+                f"{sequence}",
             )
 
     def check(self, header: BatchHeader) -> DuplicateBatch | None:
@@ -161,14 +162,16 @@ class ProducerStates:
         elif epoch < entry.epoch:
             raise KafkaError(
                 ErrorCode.INVALID_PRODUCER_EPOCH,
-                f"producer {entry.producer_id} has epoch {entry.epoch}, the batch has {epoch}",
+                f"producer {entry.producer_id} has epoch {entry.epoch}, but the batch has the "
+                f"older epoch {epoch}",
             )
         elif first_sequence != 0 and entry.epoch >= 0:
             raise _out_of_order(entry, first_sequence)
         if entry.transaction_first_offset >= 0 and not header.attributes & TRANSACTIONAL_BIT:
             raise KafkaError(
                 ErrorCode.INVALID_TXN_STATE,
-                f"producer {entry.producer_id} has an open transaction, the batch is outside it",
+                f"producer {entry.producer_id} has an open transaction, but the batch is not "
+                "transactional",
             )
         return None
 

@@ -104,7 +104,12 @@ class ReplicaFetcher:
                 try:
                     await self._fetch_once()
                 except ChannelError as error:
-                    logger.debug("%s: leader %d: %s", self._client_id, self._leader_id, error)
+                    logger.debug(
+                        "%s: request to leader %d failed: %s",
+                        self._client_id,
+                        self._leader_id,
+                        error,
+                    )
                     self._leader.disconnect()
                     await self._sleep(self._backoff.next_delay_s())
         finally:
@@ -128,7 +133,11 @@ class ReplicaFetcher:
             max_wait_ms = min(max_wait_ms, int(resumed_s * 1000))
         response = await self._leader.fetch(max_wait_ms)
         if response.error_code:
-            logger.info("%s: %s", self._client_id, error_code(response.error_code).name)
+            logger.info(
+                "%s: the fetch failed with %s",
+                self._client_id,
+                error_code(response.error_code).name,
+            )
             await self._sleep(self._backoff.next_delay_s())
             return
         self._backoff.reset()
@@ -256,8 +265,16 @@ class ReplicaFetcher:
                 wall_ms = context.wall_clock.now_ms()
                 log.append_replicated(records, wall_ms, may_have_gaps=log.may_have_gaps)
             except CorruptRecordError as error:
-                hint = "if it is broken on its disk, `minikafka storage repair` there skips it"
-                logger.error("%r: leader %d sent %s; %s", partition, self._leader_id, error, hint)
+                hint = (
+                    "if the leader's log is corrupt, run `minikafka storage repair` on that broker"
+                )
+                logger.error(
+                    "%r: leader %d sent invalid records: %s; %s",
+                    partition,
+                    self._leader_id,
+                    error,
+                    hint,
+                )
                 self._pause(fetch_state)
                 return
             fetch_state.failures = 0
@@ -299,7 +316,7 @@ class ReplicaFetcher:
             # level.
             level = logging.DEBUG if code.refreshes_metadata else logging.INFO
             partition, leader_id = fetch_state.partition, self._leader_id
-            logger.log(level, "%r: leader %d answers %s", partition, leader_id, code.name)
+            logger.log(level, "%r: leader %d returned %s", partition, leader_id, code.name)
 
     def _storage_failed(self, fetch_state: PartitionFetchState, error: OSError) -> None:
         """Report a failed write to the replica manager and pause the partition."""

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.replicas")
 
 _CONNECT_TIMEOUT_S = 10.0
-_RESTARTED = "the broker has registered anew"
+_RESTARTED = "the leader's broker has restarted"
 
 
 class LeaderEndpoint:
@@ -66,7 +66,9 @@ class LeaderEndpoint:
         except ConnectFailed as error:
             if not self._is_unreachable:
                 self._is_unreachable = True
-                logger.warning("%s: leader %d: %s", self._client_id, self._leader_id, error)
+                logger.warning(
+                    "%s: cannot connect to leader %d: %s", self._client_id, self._leader_id, error
+                )
             raise
         self._channel.reuses_buffer = True
         self._is_unreachable = False

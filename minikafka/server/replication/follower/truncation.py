@@ -58,7 +58,9 @@ async def truncate_fully_and_start_at(
     )
     if fetch_state.is_current:
         partition.high_watermark = offset
-        logger.info("%r: emptied, starts at the leader's offset %d", partition, offset)
+        logger.info(
+            "%r: deleted all records; the log restarts at the leader's offset %d", partition, offset
+        )
 
 
 async def allow_gaps(context: FetcherContext, partition: Partition) -> None:
@@ -96,7 +98,7 @@ async def handle_offset_out_of_range(
 
 def _directory_of(context: FetcherContext, partition: Partition) -> LogDirectory:
     directory = context.log_manager.directory_of(partition.topic, partition.index)
-    assert directory is not None, "it is served, so it has a log"
+    assert directory is not None, "a replica that is being served must have a log directory"
     return directory
 
 

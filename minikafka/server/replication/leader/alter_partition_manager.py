@@ -95,11 +95,11 @@ class AlterPartitionManager:
                 self._unsent.clear()
                 if not changes:
                     return
-                logger.info("proposes the ISR of %s", _summary(changes))
+                logger.info("proposing ISR changes: %s", _summary(changes))
                 try:
                     unanswered = await self._send(self._controller, changes)
                 except KafkaError as error:
-                    logger.info("the controller has not altered partitions yet: %s", error)
+                    logger.info("the AlterPartition request failed and will be retried: %s", error)
                     unanswered = changes
                 if unanswered:
                     for change in unanswered:
@@ -146,8 +146,8 @@ class AlterPartitionManager:
 def _summary(changes: list[IsrChange]) -> str:
     """Describe the first few ISR changes of a request for the log, and count the rest."""
     named = [
-        f"{change.partition.name} as {sorted(change.isr)} instead of {sorted(change.partition.isr)}"
+        f"{change.partition.name} from {sorted(change.partition.isr)} to {sorted(change.isr)}"
         for change in changes[:_LOGGED_CHANGES]
     ]
     more = len(changes) - len(named)
-    return ", ".join(named) + (f" and of {more} more" if more else "")
+    return ", ".join(named) + (f" and {more} more" if more else "")

@@ -50,10 +50,10 @@ class IsrChange(NamedTuple):
 class Outcome(Enum):
     """The effect of the controller's response on a proposed ISR change."""
 
-    DECIDED = "the ISR is what the answer says"
-    RETRY = "it is not known what has happened: propose it again"
-    REFUSED = "nothing has changed; the next event may bring another proposal"
-    OUTDATED = "something else has changed: it stays pending until the metadata say what"
+    DECIDED = "the controller accepted the change, and its response has the new ISR"
+    RETRY = "the result is unknown, so the leader sends the change again"
+    REFUSED = "the controller rejected the change, and the leader may propose another"
+    OUTDATED = "the leader's state is stale, so the change stays pending until new metadata arrives"
 
 
 _REFUSED = (ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA)

@@ -133,7 +133,9 @@ class IsrManager:
             if partition.is_leader:
                 self.maybe_expand_isr(partition)
             return outcome
-        logger.debug("%r: the ISR %s is refused: %s", partition, sorted(change.isr), code.name)
+        logger.debug(
+            "%r: the controller rejected the ISR %s: %s", partition, sorted(change.isr), code.name
+        )
         if outcome is Outcome.REFUSED and change.is_pending:
             partition.withdraw()
             if partition.advance_high_watermark():

@@ -89,8 +89,8 @@ class AbsentLogs:
         if offline:
             _LOG.error(
                 "the logs of %d partitions are in none of the log directories, and they stay "
-                "offline: %s%s. Is a disk not mounted, or missing in log.dirs? What is lost for "
-                "good can be given up by an unclean election.",
+                "offline: %s%s. Is a disk not mounted, or missing in log.dirs? If the data is "
+                "permanently lost, an unclean election brings the partitions back without it.",
                 len(offline),
                 ", ".join(f"{topic}-{index}" for topic, index in offline[:_SHOWN_COUNT]),
                 ", …" if len(offline) > _SHOWN_COUNT else "",
@@ -101,7 +101,7 @@ class AbsentLogs:
         assigned = partition.directory_of(self._node_id)
         is_given_up = assigned == UNASSIGNED != self._missed[key]
         if is_given_up:
-            _LOG.error("%s-%d begins anew, without what it held", *key)
+            _LOG.error("%s-%d restarts with an empty log; its earlier records are lost", *key)
         elif not self._is_led_elsewhere(partition) or self._is_electable(partition):
             return False
         del self._missed[key]

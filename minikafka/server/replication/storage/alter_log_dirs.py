@@ -181,7 +181,7 @@ class ReplicaAlterLogDirsManager:
         try:
             future.directory.discard_future(future.log.directory, self._wall_clock.now_ms())
         except OSError as error:
-            _LOG.error("%s is left: %s", future.log.directory, error)
+            _LOG.error("could not delete the unfinished copy %s: %s", future.log.directory, error)
         if future.is_reported:
             self._replicas.on_misplaced(future.partition.topic, future.partition.index)
 
@@ -202,10 +202,12 @@ class ReplicaAlterLogDirsManager:
                 await self._copy(future)
                 self._replace(future)
         except CorruptRecordError as error:
-            _LOG.error("%s stays where it is: %s", partition.name, error)
+            _LOG.error(
+                "cancelled the move of %s because its log is corrupt: %s", partition.name, error
+            )
             self._give_up(key, future)
         except OSError as error:
-            _LOG.error("%s is not moved to %s: %s", partition.name, future.directory.path, error)
+            _LOG.error("failed to move %s to %s: %s", partition.name, future.directory.path, error)
             self._give_up(key, future)
 
     def _give_up(self, key: tuple[str, int], future: FutureReplica) -> None:
@@ -258,4 +260,4 @@ class ReplicaAlterLogDirsManager:
         log = replace_log(future.directory, future.log, source, wall_ms)
         del self._futures[partition.topic, partition.index]
         self._replicas.log_replaced(partition, log, future.directory)
-        _LOG.info("%s is in %s now", partition.name, future.directory.path)
+        _LOG.info("moved %s to %s", partition.name, future.directory.path)

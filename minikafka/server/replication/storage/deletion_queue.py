@@ -58,5 +58,5 @@ class LogDeletionQueue:
         try:
             self._logs.delete_log(*key, settings)
         except OSError as error:
-            assert directory is not None, "nothing was written"
+            assert directory is not None, "only a log in an online directory can fail to be deleted"
             self._on_failure(directory, error)

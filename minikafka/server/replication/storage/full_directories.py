@@ -39,9 +39,10 @@ class FullDirectories:
     def add(self, directory: LogDirectory, error: OSError) -> None:
         """Mark a directory as full, and log an error if it was not already marked."""
         if directory not in self._full:
-            lack = "file descriptor" if lacks_descriptors(error) else "room"
+            lack = "file descriptors" if lacks_descriptors(error) else "disk space"
             logger.error(
-                "log directory %s has no %s: what needs it is refused, until there is again: %s",
+                "log directory %s has run out of %s; affected requests fail until the shortage "
+                "ends: %s",
                 directory.path,
                 lack,
                 error,
@@ -64,7 +65,7 @@ class FullDirectories:
                 continue
             if free_bytes >= ROOM_BYTES and has_free_descriptor():
                 self._full.remove(directory)
-                logger.info("log directory %s has room again", directory.path)
+                logger.info("log directory %s is writable again", directory.path)
                 self._on_room()
         self._check_later()
 

@@ -174,7 +174,11 @@ class LogCleaner:
             if is_open(directory, log):
                 await directory.cleaner_offsets.advance(log, first_dirty)
         except LogChangedError:
-            logger.info("%s-%d: changed while compacted, later", log.topic, log.partition)
+            logger.info(
+                "%s-%d: the log changed during compaction, which will be retried",
+                log.topic,
+                log.partition,
+            )
         except (CorruptLogError, MissingExtraError) as error:
             self._mark_uncleanable(log, error)
         except OSError as error:
@@ -183,7 +187,7 @@ class LogCleaner:
             return False
         else:
             logger.info(
-                "%s-%d: compacted up to offset %d, %d bytes of %d are left",
+                "%s-%d: compacted up to offset %d; %d of %d bytes remain",
                 log.topic,
                 log.partition,
                 first_dirty,
@@ -194,7 +198,12 @@ class LogCleaner:
 
     def _mark_uncleanable(self, log: PartitionLog, error: Exception) -> None:
         self._uncleanable.add(log)
-        logger.error("%s-%d: not compacted any more: %s", log.topic, log.partition, error)
+        logger.error(
+            "%s-%d: compaction failed and is disabled for this log until a restart: %s",
+            log.topic,
+            log.partition,
+            error,
+        )
 
 
 def is_open(directory: LogDirectory, log: PartitionLog) -> bool:

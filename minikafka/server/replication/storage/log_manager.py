@@ -116,8 +116,9 @@ class LogManager:
             return first
         raise LogDirectoryError(
             second.log_path(*key),
-            f"there is another log of this partition in {first.path}, and the metadata do not say "
-            "which one is valid: move the other one elsewhere",
+            f"there is another log of this partition in {first.path}, and the metadata does not "
+            "say "
+            "which one is valid; move the outdated copy out of its log directory",
         )
 
     def _online(self) -> dict[UUID, LogDirectory]:

@@ -95,7 +95,7 @@ class Maintenance:
             except OSError as error:
                 self._replicas.storage_failed(partition, error)
             except CorruptLogError as error:
-                logger.error("retention passes over a corrupt log: %s", error)
+                logger.error("retention is skipping a corrupt log: %s", error)
             yield
 
     def _apply_retention(self, partition: Partition) -> Steps[None]:
@@ -115,7 +115,7 @@ class Maintenance:
         finally:
             if deleted:
                 logger.info(
-                    "%s: offsets %d to %d are deleted, %d segments: %s",
+                    "%s: deleted offsets %d to %d (%d segments) because %s",
                     partition.name,
                     start_offset,
                     partition.log.segments.base_offsets[0] - 1,
