@@ -32,23 +32,23 @@ from minikafka.sim.errors import SimulationError
 
 
 def count_everybody(self: Partition) -> None:
-    self.counted = tuple(self.followers.values())
+    self._counted = tuple(self.followers.values())
 
 
 def keep_the_removed(self: Partition, now_ms: int) -> None:
     for replica_id in self.replicas:
         if replica_id != self.node_id:
             self.followers.setdefault(replica_id, Follower(replica_id, now_ms))
-    self.counted = tuple(self.followers.values())
+    self._counted = tuple(self.followers.values())
 
 
 def count_only_the_committed_isr(self: Partition) -> None:
-    self.counted = tuple(f for f in self.followers.values() if f.replica_id in self.isr)
+    self._counted = tuple(f for f in self.followers.values() if f.replica_id in self.isr)
 
 
 def count_the_proposal_at_once(self: Partition) -> None:
     members = self.isr if self.pending_isr is None else self.pending_isr
-    self.counted = tuple(f for f in self.followers.values() if f.replica_id in members)
+    self._counted = tuple(f for f in self.followers.values() if f.replica_id in members)
 
 
 def acknowledge_what_is_appended(self: Partition, end_offset: int, acks: int) -> bool:
@@ -56,14 +56,14 @@ def acknowledge_what_is_appended(self: Partition, end_offset: int, acks: int) ->
 
 
 def count_half(self: Partition) -> bool:
-    ends = sorted([self.log.log_end_offset, *(f.log_end_offset for f in self.counted)])
+    ends = sorted([self.log.log_end_offset, *(f.log_end_offset for f in self._counted)])
     moved = ends[len(ends) // 2] > self.high_watermark
     self.high_watermark = max(self.high_watermark, ends[len(ends) // 2])
     return self.is_leader and moved
 
 
 def commit_below_the_minimum(self: Partition) -> bool:
-    ends = [self.log.log_end_offset, *(f.log_end_offset for f in self.counted)]
+    ends = [self.log.log_end_offset, *(f.log_end_offset for f in self._counted)]
     moved = min(ends) > self.high_watermark
     self.high_watermark = max(self.high_watermark, min(ends))
     return self.is_leader and moved

@@ -8,7 +8,7 @@ so ten thousand idle partitions cost nothing.
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 from minikafka.server.replication.fetch_metadata import NO_SESSION
@@ -17,7 +17,7 @@ from minikafka.server.replication.requested_partition import RequestedPartition
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.fetch import FetchPartition, FetchTopic
-    from minikafka.server.replication.delayed_operation import DelayedOperation
+    from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
 
 CONSUMER: Final = -1
 """The replica id that consumers send in fetch requests."""
@@ -122,7 +122,7 @@ class FetchedPartitions:
                 fetch.partition = None
         self.dirty.update(self.entries)
 
-    def _watchers(self, partition: Partition) -> dict[Any, Any]:
+    def _watchers(self, partition: Partition) -> dict[Watcher, object]:
         return partition.watchers if self.replica_id == CONSUMER else partition.replica_watchers
 
     def watch(self, fetch: PartitionFetch) -> None:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -32,6 +32,7 @@ from minikafka.server.settings.topic import TopicSettings
 
 if TYPE_CHECKING:
     from minikafka.server.log.partition_log import PartitionLog
+    from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
     from minikafka.server.replication.topic_traffic import TopicTraffic
 
 NO_LEADER = -1
@@ -48,10 +49,10 @@ class Partition:
     """
 
     __slots__ = (
-        "counted",
+        "_counted",
+        "_flush_messages",
         "effective_min_isr",
         "epoch_start_offset",
-        "flush_messages",
         "flush_soon",
         "flush_to",
         "flushes",
@@ -105,19 +106,19 @@ class Partition:
         # the followers that the high watermark waits for.
         self.followers: dict[int, Follower] = {}
         self.joining: frozenset[int] = frozenset()
-        self.counted: tuple[Follower, ...] = ()
+        self._counted: tuple[Follower, ...] = ()
         # Given a broker id and its broker epoch, this returns whether the broker may join the ISR.
         self.is_eligible: Callable[[int, int], bool] = lambda broker_id, broker_epoch: True
         self.high_watermark = log.log_start_offset
         # These map each subscribed fetch or session to its entry for this partition. Consumers are
         # in `watchers`. Followers are in `replica_watchers`, and a high watermark change does not
         # wake them.
-        self.watchers: dict[Any, Any] = {}
-        self.replica_watchers: dict[Any, Any] = {}
+        self.watchers: dict[Watcher, object] = {}
+        self.replica_watchers: dict[Watcher, object] = {}
         # These Produce requests wait for the high watermark or a flush, in order of arrival.
-        self.waiting_produces: dict[Any, None] = {}
+        self.waiting_produces: dict[DelayedOperation, None] = {}
         # These DeleteRecords requests wait for the followers.
-        self.waiting_deletions: dict[Any, None] = {}
+        self.waiting_deletions: dict[DelayedOperation, None] = {}
         # Records below this offset must be flushed before they are acknowledged.
         self.flush_to = 0
         # The log flusher sets this callback, which schedules a flush of the partition.
@@ -136,8 +137,8 @@ class Partition:
         is_listed = partial(lists_replica, partition=self.index, broker_id=self.node_id)
         self.throttled_as_leader = is_listed(settings.leader_replication_throttled_replicas)
         self.throttled_as_follower = is_listed(settings.follower_replication_throttled_replicas)
-        self.flush_messages = settings.flush_messages
-        self.flushes = self.flush_messages != NEVER_FLUSH
+        self._flush_messages = settings.flush_messages
+        self.flushes = self._flush_messages != NEVER_FLUSH
         self.flush_if_due()
 
     # -- the role -----------------------------------------------------------------------------
@@ -164,7 +165,7 @@ class Partition:
             self._know_followers(now_ms)
             self.advance_high_watermark()
         elif was_leader or is_new_epoch:
-            self.followers, self.joining, self.counted = {}, frozenset(), ()
+            self.followers, self.joining, self._counted = {}, frozenset(), ()
             self.pending_isr = None
             # Drop the leader epochs in which this replica did not write any records.
             self.log.leader_epochs.truncate_from_end(self.log.log_end_offset)
@@ -234,7 +235,7 @@ class Partition:
         it.
         """
         counted = self.maximal_isr | self.joining
-        self.counted = tuple(f for f in self.followers.values() if f.replica_id in counted)
+        self._counted = tuple(f for f in self.followers.values() if f.replica_id in counted)
 
     def follower_fetched(
         self,
@@ -301,7 +302,7 @@ class Partition:
         if self.flushes:
             self.flush_if_due()
         # With followers to wait for, only their fetches advance the high watermark.
-        if not self.counted:
+        if not self._counted:
             self.advance_high_watermark()
         append_time = header.max_timestamp if self.rules.timestamp_type == LOG_APPEND_TIME else -1
         return Appended(base_offset, append_time, log.log_start_offset, log.log_end_offset)
@@ -309,7 +310,7 @@ class Partition:
     def flush_if_due(self) -> None:
         """Request a flush if at least `flush.messages` records are unflushed."""
         log = self.log
-        if log.log_end_offset - log.recovery_point >= self.flush_messages:
+        if log.log_end_offset - log.recovery_point >= self._flush_messages:
             self.flush_to = log.log_end_offset
             self.flush_soon(self)
 
@@ -329,8 +330,8 @@ class Partition:
         if not self.is_leader or len(self.isr) < self.effective_min_isr:
             return False
         log = self.log
-        end = log.recovery_point if self.flush_messages == 1 else log.log_end_offset
-        for follower in self.counted:
+        end = log.recovery_point if self._flush_messages == 1 else log.log_end_offset
+        for follower in self._counted:
             if follower.log_end_offset < end:
                 end = follower.log_end_offset
         if end <= self.high_watermark:

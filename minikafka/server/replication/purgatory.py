@@ -12,13 +12,15 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
-from typing import Any
+from typing import TypeVar
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
-from minikafka.server.replication.delayed_operation import DelayedOperation
+from minikafka.server.replication.delayed_operation import DelayedOperation, Watcher
 from minikafka.server.replication.partition import Partition
 
 logger = logging.getLogger("minikafka.replicas")
+
+WatcherT = TypeVar("WatcherT", bound=Watcher)
 
 
 class Purgatory:
@@ -75,8 +77,8 @@ class Purgatory:
 
         Followers are not woken. They receive the new high watermark in their next response.
         """
-        for partitions, fetch in partition.replica_watchers.items():
-            partitions.changed(fetch)
+        for watcher, entry in partition.replica_watchers.items():
+            watcher.changed(entry)
         if partition.watchers:
             self.wake(partition.watchers)
         for operation in partition.waiting_produces:
@@ -87,12 +89,12 @@ class Purgatory:
         for operation in partition.waiting_deletions:
             self._try_soon(operation)
 
-    def wake(self, watchers: Mapping[Any, Any]) -> None:
+    def wake(self, watchers: Mapping[WatcherT, object]) -> None:
         """Notify each watcher that its partition has changed, and retry its waiting fetch."""
-        for partitions, fetch in watchers.items():
-            partitions.changed(fetch)
-            if partitions.waiting is not None:
-                self._try_soon(partitions.waiting)
+        for watcher, entry in watchers.items():
+            watcher.changed(entry)
+            if watcher.waiting is not None:
+                self._try_soon(watcher.waiting)
 
     def expire_all(self) -> None:
         """Expire all waiting requests, because the broker is shutting down."""

@@ -10,7 +10,7 @@ diverges (KIP-595).
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.apis import VERSION_OF_TOPIC_IDS
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -22,6 +22,7 @@ from minikafka.server.replication.partition import NO_EPOCH, Partition
 from minikafka.server.security.authorizer.rights import Right
 
 if TYPE_CHECKING:
+    from minikafka.server.log.transaction_index import AbortedTransaction
     from minikafka.server.metadata.image import MetadataImage
     from minikafka.server.replication.fetched_partitions import PartitionFetch
     from minikafka.server.replication.replica_manager import ReplicaManager
@@ -70,7 +71,7 @@ class PartitionRead:
     high_watermark: int
     last_stable_offset: int
     log_start_offset: int
-    aborted: list[Any] | None = None
+    aborted: list[AbortedTransaction] | None = None
     is_elsewhere: bool = False
     diverging: tuple[int, int] | None = None
     preferred_replica: int = NO_PREFERENCE
@@ -264,7 +265,9 @@ def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | N
     return found and replace(without_records(partition), is_elsewhere=True, diverging=found)
 
 
-def without_records(partition: Partition, aborted: list[Any] | None = None) -> PartitionRead:
+def without_records(
+    partition: Partition, aborted: list[AbortedTransaction] | None = None
+) -> PartitionRead:
     """Return a read result that has the partition's current offsets but no records."""
     log, high_watermark = partition.log, partition.high_watermark
     last_stable_offset = log.last_stable_offset(high_watermark)

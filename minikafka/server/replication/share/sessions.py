@@ -6,9 +6,10 @@ epoch counter. The session ends when the connection that opened it closes.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.replication.delayed_operation import DelayedOperation
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH, next_epoch
 
 if TYPE_CHECKING:
@@ -17,6 +18,14 @@ if TYPE_CHECKING:
 TopicIdPartition = tuple["UUID", int]
 
 _LOOK_AT_ALL_MS: Final = 1000
+
+
+class WaitingShareFetch(DelayedOperation, Protocol):
+    """A ShareFetch request that is waiting in the purgatory."""
+
+    def give_up(self) -> None:
+        """Stop waiting and respond without acquiring records."""
+        ...
 
 
 class ShareSession:
@@ -50,7 +59,7 @@ class ShareSession:
         self.partitions: dict[TopicIdPartition, Any] = {}
         self.candidates: dict[TopicIdPartition, None] = {}
         self.unanswered: dict[TopicIdPartition, None] = {}
-        self.waiting: Any = None
+        self.waiting: WaitingShareFetch | None = None
         self._looked_at_all_ms = 0
 
     def add(self, place: TopicIdPartition) -> None:
