@@ -31,13 +31,13 @@ Larger bodies are not copied, because that would double their memory use.
 
 # These tables map each byte of a varint length to the number of bytes to skip, including the varint
 # itself. An unusual encoding maps to a position outside the body, which causes an IndexError.
-_NOWHERE = 1 << 40
-FIRST_OF_LENGTH = [_NOWHERE if b & 1 else 1 + (b >> 7) + (b & 0x7F) // 2 for b in range(256)]
-SECOND_OF_LENGTH = [b << 6 if b < 0x80 else _NOWHERE for b in range(256)]
+_OUT_OF_BOUNDS = 1 << 40
+FIRST_OF_LENGTH = [_OUT_OF_BOUNDS if b & 1 else 1 + (b >> 7) + (b & 0x7F) // 2 for b in range(256)]
+SECOND_OF_LENGTH = [b << 6 if b < 0x80 else _OUT_OF_BOUNDS for b in range(256)]
 # These tables handle one-byte lengths and map wider lengths to 0. A negative length means null,
 # which is not allowed for a header key.
 _FIELD = [0 if b >= 0x80 else 1 if b & 1 else 1 + b // 2 for b in range(256)]
-_HEADER_KEY = [_NOWHERE if b & 1 else _FIELD[b] for b in range(256)]
+_HEADER_KEY = [_OUT_OF_BOUNDS if b & 1 else _FIELD[b] for b in range(256)]
 _HEADER_COUNT = [-1 if b & 1 or b >= 0x80 else b // 2 for b in range(256)]
 
 
@@ -83,7 +83,7 @@ def walk_records(body: Buffer, count: int) -> tuple[int, int, bool]:  # noqa: C9
                 stamp += 2 * second[data[at]] - 0x80
             at += 2
             if data[at - 1] >= 0x80:  # the offset delta
-                at += 1 if data[at] < 0x80 else 2 if data[at + 1] < 0x80 else _NOWHERE
+                at += 1 if data[at] < 0x80 else 2 if data[at + 1] < 0x80 else _OUT_OF_BOUNDS
             key_byte = data[at]
             at += field[key_byte] or _wide_field(data, at)
             byte = data[at]

@@ -161,7 +161,7 @@ def _join_records(timestamps: Sequence[int], payloads: Sequence[bytes]) -> bytes
         if timestamps[index] != previous:
             previous = timestamps[index]
             start = _ATTRIBUTES + varint(previous - timestamps[0])
-        place = TABLE[index] if index < _IN_TABLE else varint(index)
-        size = len(start) + len(place) + len(payload)
-        parts += (TABLE[size] if size < _IN_TABLE else varint(size), start, place, payload)
+        offset_delta = TABLE[index] if index < _IN_TABLE else varint(index)
+        size = len(start) + len(offset_delta) + len(payload)
+        parts += (TABLE[size] if size < _IN_TABLE else varint(size), start, offset_delta, payload)
     return b"".join(parts)

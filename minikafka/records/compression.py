@@ -117,17 +117,17 @@ def decompress(codec: int, data: Buffer, limit_bytes: int) -> bytes:
 
 def _decompress_gzip(data: Buffer, limit_bytes: int) -> bytes:
     parts: list[bytes] = []
-    room = limit_bytes
+    remaining_bytes = limit_bytes
     rest: Buffer = data
     while True:
         member = zlib.decompressobj(_GZIP_WINDOW_BITS)
         try:
             # Requesting one extra byte distinguishes reaching the limit from exceeding it.
-            part = member.decompress(rest, room + 1)
+            part = member.decompress(rest, remaining_bytes + 1)
         except zlib.error as error:
             raise CorruptRecordError(f"gzip: {error}") from error
-        room -= len(part)
-        if room < 0:
+        remaining_bytes -= len(part)
+        if remaining_bytes < 0:
             raise DecompressionLimitError(limit_bytes)
         parts.append(part)
         if not member.eof:
@@ -152,11 +152,11 @@ def _decompress_snappy(data: Buffer, limit_bytes: int) -> bytes:
     view = memoryview(data)
     blocks = _xerial_blocks(view) if _is_xerial(view, 0) else [view]
     parts = []
-    room = limit_bytes
+    remaining_bytes = limit_bytes
     try:
         for block in blocks:
-            room -= module.snappy.decompress_raw_len(block)
-            if room < 0:
+            remaining_bytes -= module.snappy.decompress_raw_len(block)
+            if remaining_bytes < 0:
                 raise DecompressionLimitError(limit_bytes)
             parts.append(bytes(module.snappy.decompress_raw(block)))
     except module.DecompressionError as error:

@@ -28,7 +28,7 @@ from minikafka.records.varint import (
 )
 
 _SHOWN_ERRORS = 3
-_MOST_RECORD_ERRORS = 10_000
+_MAX_RECORD_ERRORS = 10_000
 """The maximum number of record errors in a response.
 
 Kafka lists all errors, but a compressed batch of a few kilobytes can contain millions of records.
@@ -117,10 +117,10 @@ def inspect(
         else:
             continue
         found += 1
-        if found <= _MOST_RECORD_ERRORS:
+        if found <= _MAX_RECORD_ERRORS:
             errors.append((index, text))
     if errors:
-        raise _refusal(code, errors, found)
+        raise _rejection(code, errors, found)
     return largest, in_order
 
 
@@ -175,10 +175,10 @@ def time_without_records(header: BatchHeader, rules: ProduceRules, wall_ms: int)
 
 def _out_of_range(timestamp: int, rules: ProduceRules, wall_ms: int) -> InvalidRecordsError:
     text = _window_text(timestamp, 0, rules, wall_ms)
-    return _refusal(ErrorCode.INVALID_TIMESTAMP, [(0, text)], 1)
+    return _rejection(ErrorCode.INVALID_TIMESTAMP, [(0, text)], 1)
 
 
-def _refusal(
+def _rejection(
     code: ErrorCode, errors: list[tuple[int, str | None]], found: int
 ) -> InvalidRecordsError:
     """Build the exception for a batch in which `found` records were rejected."""

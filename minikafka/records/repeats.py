@@ -14,7 +14,7 @@ from minikafka.protocol.types import Buffer
 from minikafka.records.boundaries import FIRST_OF_LENGTH, SECOND_OF_LENGTH, read_record
 from minikafka.records.varint import NULL_LENGTH, varint
 
-_FEWEST_RECORDS = 8
+_MIN_RECORDS = 8
 _ONE_BYTE_OFFSETS, _TWO_BYTE_OFFSETS = 64, 8192
 _LEAST_RECORD_BYTES = 7
 _DELTA = [(byte >> 1) ^ -(byte & 1) for byte in range(0x80)]
@@ -29,7 +29,7 @@ that function, and the slices that contain the timestamp deltas.
 
 def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
     """Return the same result as `walk_records` if the body matches a template, or else None."""
-    if not _FEWEST_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) < count * _LEAST_RECORD_BYTES:
+    if not _MIN_RECORDS <= count <= _TWO_BYTE_OFFSETS or len(body) < count * _LEAST_RECORD_BYTES:
         return None
     size = FIRST_OF_LENGTH[body[0]] + (SECOND_OF_LENGTH[body[1]] if body[0] >= 0x80 else 0)
     wider = count - _ONE_BYTE_OFFSETS if count > _ONE_BYTE_OFFSETS else 0

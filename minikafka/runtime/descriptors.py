@@ -6,7 +6,7 @@ from contextlib import suppress
 from resource import RLIM_INFINITY, RLIMIT_NOFILE, getrlimit, setrlimit
 from typing import Final, NamedTuple
 
-_MOST: Final = 1 << 20
+_LIMIT_MAX: Final = 1 << 20
 _MACOS_OPEN_MAX: Final = 10_240
 """macOS reports an unlimited hard limit, but may reject a soft limit above this value."""
 METADATA_FILES: Final = 8
@@ -52,7 +52,7 @@ def raise_descriptor_limit() -> None:
 
 
 def _bounded(limit: int) -> int:
-    return _MOST if limit == RLIM_INFINITY else min(limit, _MOST)
+    return _LIMIT_MAX if limit == RLIM_INFINITY else min(limit, _LIMIT_MAX)
 
 
 def has_free_descriptor() -> bool:

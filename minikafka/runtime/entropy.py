@@ -17,11 +17,11 @@ _VARIANT = 2 << 62
 _FREE_BITS = ~((0xF << 76) | (0x3 << 62))
 
 
-def _seed_of_the_system() -> int:
+def _system_seed() -> int:
     return int.from_bytes(urandom(32))
 
 
-NEW_SEED: ContextVar[Callable[[], int]] = ContextVar("new_seed", default=_seed_of_the_system)
+NEW_SEED: ContextVar[Callable[[], int]] = ContextVar("new_seed", default=_system_seed)
 """The source of random seeds. The simulation overrides it for each simulated process."""
 
 

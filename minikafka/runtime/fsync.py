@@ -43,7 +43,7 @@ def sync_path(path: str) -> None:
         os.close(fd)
 
 
-def sync_if_there(path: str) -> None:
+def sync_if_exists(path: str) -> None:
     """Flush the file or directory at `path`. Do nothing if it does not exist."""
     with suppress(FileNotFoundError):
         sync_path(path)

@@ -71,7 +71,7 @@ class HttpServer:
         self.port: int = self._listener.getsockname()[1]
         self._loop = asyncio.SelectorEventLoop()
         self._closing = asyncio.Event()
-        self._unheard: dict[socket.socket, asyncio.Task[None]] = {}
+        self._awaiting_request: dict[socket.socket, asyncio.Task[None]] = {}
         """The connections that have not sent a complete request yet, oldest first."""
         self._connections = Scope("http", _log_failure)
         self._thread = threading.Thread(target=self._run, name="http server", daemon=True)
@@ -119,13 +119,13 @@ class HttpServer:
         If all open connections have sent their requests, close the new connection instead.
         """
         if len(self._connections) >= CONNECTIONS_MAX:
-            if not self._unheard:
+            if not self._awaiting_request:
                 connection.close()
                 return
-            self._unheard.pop(next(iter(self._unheard))).cancel()
+            self._awaiting_request.pop(next(iter(self._awaiting_request))).cancel()
         task = self._connections.spawn(self._exchange(connection), "request")
         task.add_done_callback(lambda _: connection.close())
-        self._unheard[connection] = task
+        self._awaiting_request[connection] = task
 
     async def _exchange(self, connection: socket.socket) -> None:
         with suppress(ConnectionError, TimeoutError):  # The client disconnected or is too slow.
@@ -133,7 +133,7 @@ class HttpServer:
                 async with asyncio.timeout(_HEAD_TIMEOUT_S):
                     head = await self._read_head(connection)
             finally:
-                self._unheard.pop(connection, None)
+                self._awaiting_request.pop(connection, None)
             async with asyncio.timeout(_RESPONSE_TIMEOUT_S):
                 await self._respond(connection, head)
 

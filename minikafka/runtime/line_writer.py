@@ -9,7 +9,7 @@ from threading import Condition, Thread
 from typing import Final
 
 QUEUED_BYTES_MAX: Final = 1 << 20
-_PATIENCE_S: Final = 1.0
+_FLUSH_TIMEOUT_S: Final = 1.0
 
 
 class LineWriter:
@@ -45,7 +45,7 @@ class LineWriter:
     def flush(self) -> None:
         """Wait until all queued lines are written. Give up after one second without progress."""
         with self._changed:
-            while self._queue and self._changed.wait(_PATIENCE_S):
+            while self._queue and self._changed.wait(_FLUSH_TIMEOUT_S):
                 pass
 
     def _enqueue(self, line: bytes) -> None:

@@ -11,7 +11,7 @@ from random import Random
 from typing import Protocol
 
 
-class LinkHost(Protocol):
+class LinkLoop(Protocol):
     """The event loop services that a link needs: time in seconds, timers and randomness."""
 
     @property
@@ -35,7 +35,7 @@ class Link:
         "random",
     )
 
-    def __init__(self, loop: LinkHost, name: str, jitter_s: float = 0.0) -> None:
+    def __init__(self, loop: LinkLoop, name: str, jitter_s: float = 0.0) -> None:
         self.name = name
         self.random = loop.stream(f"link {name}").random
         self.latency_s = 0.0002

@@ -22,7 +22,7 @@ from time import sleep
 
 from minikafka.runtime.descriptors import descriptor_shares, lacks_descriptors
 from minikafka.runtime.disk import FileStatus
-from minikafka.runtime.fsync import sync, sync_if_there, sync_path
+from minikafka.runtime.fsync import sync, sync_if_exists, sync_path
 from minikafka.runtime.local_file import InThread, LocalFile, OpenFiles
 from minikafka.runtime.tasks import yield_to_loop
 
@@ -52,13 +52,13 @@ class LocalLock:
 class _Thread:
     """A worker thread that runs blocking calls in submission order. It starts on first use.
 
-    If a call fails for lack of file descriptors, the thread schedules `on_lack` on the event loop
-    and retries the call.
+    If a call fails for lack of file descriptors, the thread schedules `on_exhausted` on the event
+    loop and retries the call.
     """
 
-    def __init__(self, name: str, on_lack: Callable[[], object]) -> None:
+    def __init__(self, name: str, on_exhausted: Callable[[], object]) -> None:
         self._name = name
-        self._on_lack = on_lack
+        self._on_exhausted = on_exhausted
         self._is_closing = False
         self._executor: Executor | None = None
 
@@ -82,7 +82,7 @@ class _Thread:
             except OSError as error:
                 if self._is_closing or not lacks_descriptors(error):
                     raise
-            loop.call_soon_threadsafe(self._on_lack)
+            loop.call_soon_threadsafe(self._on_exhausted)
             sleep(_DESCRIPTOR_WAIT_S)
 
     def close(self) -> None:
@@ -124,7 +124,7 @@ class LocalDisk:
         self._new_file: Callable[[str, int], LocalFile] = partial(LocalFile, self._open_files)
         self._open_files.lender = (lender or self)._open_files
         self._with_descriptor = self._open_files.with_descriptor
-        self._replace_durably = partial(_write_anew_alone, ThreadLock(), durable=durable)
+        self._replace_durably = partial(_replace_file_locked, ThreadLock(), durable=durable)
 
     # -- files ----------------------------------------------------------------------------------
 
@@ -146,7 +146,7 @@ class LocalDisk:
         Do not use this for files that are also written by `replace_atomically`, because it does not
         synchronize with the worker thread.
         """
-        self._with_descriptor(partial(_write_anew, path, data, durable=False))
+        self._with_descriptor(partial(_replace_file, path, data, durable=False))
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace a file's contents durably. This call blocks, so use it only at startup and
@@ -263,14 +263,14 @@ def _sync_paths(paths: tuple[str, ...]) -> None:
     directories = sorted({os.path.dirname(path) for path in paths})
     if len(paths) < _SYNC_ALL_FROM:
         for path in (*paths, *directories):
-            sync_if_there(path)
+            sync_if_exists(path)
         return
     from concurrent.futures import ThreadPoolExecutor  # Imported late for a faster startup.
 
     os.sync()  # sync(2) reports no errors, so each file still needs an fsync.
     with ThreadPoolExecutor(_SYNCS_AT_ONCE, thread_name_prefix="minikafka-sync") as pool:
         for every in (paths, directories):
-            list(pool.map(sync_if_there, every))  # This raises the first error.
+            list(pool.map(sync_if_exists, every))  # This raises the first error.
 
 
 def remove_paths(paths: tuple[str, ...]) -> None:
@@ -286,12 +286,12 @@ def remove_paths(paths: tuple[str, ...]) -> None:
                 os.unlink(path)
 
 
-def _write_anew_alone(lock: ThreadLock, path: str, data: bytes, *, durable: bool) -> None:
+def _replace_file_locked(lock: ThreadLock, path: str, data: bytes, *, durable: bool) -> None:
     with lock:
-        _write_anew(path, data, durable=durable)
+        _replace_file(path, data, durable=durable)
 
 
-def _write_anew(path: str, data: bytes, *, durable: bool) -> None:
+def _replace_file(path: str, data: bytes, *, durable: bool) -> None:
     temporary = f"{path}.tmp"
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
     try:

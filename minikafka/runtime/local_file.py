@@ -14,13 +14,13 @@ from typing import TypeVar
 from minikafka.protocol.types import Buffer
 from minikafka.runtime.descriptors import lacks_descriptors
 from minikafka.runtime.disk import FileRegion
-from minikafka.runtime.fsync import sync_data, sync_if_there
+from minikafka.runtime.fsync import sync_data, sync_if_exists
 from minikafka.runtime.preallocation import FROM_BYTES, preallocate
 
 _CLOSED = -1
 _BUFFERS_PER_WRITE = 1024
 """The value of IOV_MAX on Linux and macOS."""
-_LOOKED_AT = 32
+_EVICTION_SCAN_MAX = 32
 
 ResultT = TypeVar("ResultT")
 InThread = Callable[..., Awaitable[None]]
@@ -46,7 +46,7 @@ class OpenFiles:
         file.
         """
         if len(self._files) >= self._limit:
-            self.give_one_back()
+            self.evict_one()
         return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
@@ -62,9 +62,9 @@ class OpenFiles:
         """Evict a file because the process is out of descriptors. Return False if none can be
         evicted.
         """
-        return self.lender.give_one_back() or self.give_one_back()
+        return self.lender.evict_one() or self.evict_one()
 
-    def give_one_back(self) -> bool:
+    def evict_one(self) -> bool:
         """Close the descriptor of a file that was not used recently. Return False if there is none.
 
         This is the clock (second chance) algorithm, implemented with an ordered dict. A pinned file
@@ -72,10 +72,10 @@ class OpenFiles:
         single fetch may pin more files than the cache holds.
         """
         files, passed = self._files, []
-        for _ in range(min(len(files), _LOOKED_AT)):
+        for _ in range(min(len(files), _EVICTION_SCAN_MAX)):
             file = next(iter(files))
             if not file.is_pinned and not file.touched:
-                file.give_back()
+                file.close_descriptor()
                 return True
             file.touched = False
             del files[file]
@@ -83,7 +83,7 @@ class OpenFiles:
             if not file.flush_count:
                 passed.append(file)
         if passed:
-            min(passed, key=attrgetter("is_pinned")).give_back()
+            min(passed, key=attrgetter("is_pinned")).close_descriptor()
         return bool(passed)
 
     def remember(self, file: "LocalFile") -> None:
@@ -202,7 +202,7 @@ class LocalFile:
             if not lacks_descriptors(error):
                 raise
             # The worker thread waits until a descriptor is available.
-            await self._open_files.in_thread(sync_if_there, self.path)
+            await self._open_files.in_thread(sync_if_exists, self.path)
             return
         self._pins += 1
         self.flush_count += 1
@@ -238,15 +238,15 @@ class LocalFile:
         if self._pins == 0:
             self._cuts.clear()
             if self._ended:
-                self.give_back()
+                self.close_descriptor()
 
     def close(self) -> None:
         """Close the file. Its descriptor stays open until the last pin is released."""
         self._ended = True
         if self._pins == 0:
-            self.give_back()
+            self.close_descriptor()
 
-    def give_back(self) -> None:
+    def close_descriptor(self) -> None:
         """Close the descriptor to free it for other files. The file reopens it on next use."""
         if self._fd >= 0:
             fd, self._fd = self._fd, _CLOSED

@@ -87,7 +87,11 @@ class Scope:
             _close(awaits)
             raise RuntimeError(f"scope {self.name} is closed, so task {name} cannot start")
         loop, name = asyncio.get_running_loop(), f"{self.name}/{name}"
-        work = coroutine if loop.get_task_factory() is None else self._once_noted(coroutine)
+        work = (
+            coroutine
+            if loop.get_task_factory() is None
+            else self._start_after_registration(coroutine)
+        )
         if self.context is None:
             task = loop.create_task(work, name=name)
         else:  # Older task factories do not accept `context=`.
@@ -99,7 +103,7 @@ class Scope:
         task.add_done_callback(self._ended)
         return task
 
-    async def _once_noted(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    async def _start_after_registration(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         if asyncio.current_task() not in self._tasks:
             await let_loop_poll()
         return await coroutine

@@ -69,8 +69,8 @@ def commit_below_the_minimum(self: Partition) -> bool:
     return self.is_leader and moved
 
 
-def believe_the_leaders_high_watermark(self: Partition, leaders: int) -> bool:
-    self.high_watermark = leaders
+def believe_the_leaders_high_watermark(self: Partition, leader_high_watermark: int) -> bool:
+    self.high_watermark = leader_high_watermark
     return True
 
 
@@ -147,7 +147,12 @@ def mark_nothing(self: FetchSession, entry: Any) -> None:
 
 Story = Callable[[Any], Any]
 MUTANTS: list[tuple[Any, str, Any, Story]] = [
-    (Partition, "_know_followers", keep_the_removed, isr_stories.a_removed_replica_counts_no_more),
+    (
+        Partition,
+        "_update_followers",
+        keep_the_removed,
+        isr_stories.a_removed_replica_counts_no_more,
+    ),
     (
         Partition,
         "count_followers",

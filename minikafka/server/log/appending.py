@@ -7,7 +7,7 @@ state are updated synchronously with each write.
 from minikafka.protocol.types import Buffer
 from minikafka.records.batch import CONTROL_BIT, BatchHeader, assign_offsets, has_valid_crc, walk
 from minikafka.records.errors import CorruptRecordError
-from minikafka.server.log.batches import with_time
+from minikafka.server.log.batches import with_max_timestamp
 from minikafka.server.log.errors import BatchAroundStartError, OffsetGapError, is_shortage
 from minikafka.server.log.leader_epochs import NO_EPOCH, LeaderEpochs
 from minikafka.server.log.log_state import LogState
@@ -58,7 +58,7 @@ class LogAppender:
         log, segments = self._log, self._segments
         base_offset = log.log_end_offset
         last_offset = base_offset + header.last_offset_delta
-        if not segments.has_room(header.max_timestamp, last_offset, len(batch), wall_ms):
+        if not segments.has_space(header.max_timestamp, last_offset, len(batch), wall_ms):
             self._roll_if_due(header, base_offset, len(batch), wall_ms)
         if leader_epoch != segments.last_batch_epoch:
             # Do this before the write, because nothing may fail once the batch is in the log.
@@ -87,7 +87,7 @@ class LogAppender:
         fitting: list[tuple[BatchHeader, memoryview]] = []
         fitting_bytes = 0
         for header, batch in found:
-            if not segments.has_room(
+            if not segments.has_space(
                 header.max_timestamp, header.last_offset, fitting_bytes + len(batch), wall_ms
             ):
                 self._write(fitting)
@@ -121,7 +121,7 @@ class LogAppender:
                 if not may_have_gaps:
                     raise OffsetGapError(reason)
             end_offset = header.next_offset
-            found.append((with_time(header), batch))
+            found.append((with_max_timestamp(header), batch))
         return found
 
     def _name(self) -> str:

@@ -125,7 +125,7 @@ def walk_headers(file: DataFile, position: int, end: int) -> Iterator[tuple[int,
             at = 0
             if len(chunk) < HEADER_BYTES:
                 raise NoBatchError(position, "the file ends in the middle of a batch header")
-        header = with_time(read_header(chunk, at))
+        header = with_max_timestamp(read_header(chunk, at))
         check_header(header, position, end)
         yield position, header
         position += header.size_bytes
@@ -155,7 +155,7 @@ def scan_batches(
                 path, position, f"message format v{header.magic} is not supported, only v2 is"
             )
         check_header(header, position, end)
-        header = with_time(header)
+        header = with_max_timestamp(header)
         size = header.size_bytes
         if at + size > len(chunk):
             chunk, at = memoryview(file.pread(max(size, _SCAN_BYTES), position)), 0
@@ -169,7 +169,7 @@ def scan_batches(
         at += size
 
 
-def with_time(header: BatchHeader) -> BatchHeader:
+def with_max_timestamp(header: BatchHeader) -> BatchHeader:
     """Return the header, replacing a missing maximum timestamp (-1 or 0) with the base timestamp.
 
     minikafka 0.1.0 stored such headers when the producer omitted the maximum. Leaders now fill it

@@ -31,7 +31,7 @@ from minikafka.server.log.partition_directories import (
     FUTURE_SUFFIX,
     STRAY_SUFFIX,
     FoundPartition,
-    name_out_of_use,
+    renamed_directory_name,
     renamed_partition,
     scan_partitions,
 )
@@ -302,7 +302,7 @@ class LogDirectory:
         log = self.logs.pop((topic, partition), None)
         if log is not None:
             log.close(clean=False)
-        path = f"{self.path}/{name_out_of_use(topic, partition, unique, suffix)}"
+        path = f"{self.path}/{renamed_directory_name(topic, partition, unique, suffix)}"
         self.disk.rename(self.log_path(topic, partition), path)
         return path
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.server.log.checkpoints import PARTITION_METADATA, encode_partition_metadata
 from minikafka.server.log.errors import BatchAroundStartError
-from minikafka.server.log.partition_directories import FUTURE_SUFFIX, name_out_of_use
+from minikafka.server.log.partition_directories import FUTURE_SUFFIX, renamed_directory_name
 from minikafka.server.log.partition_log import PartitionLog
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from minikafka.server.log.directory import LogDirectory
 
-COPIED_AT_ONCE_BYTES = 256 << 10
+COPY_STEP_BYTES = 256 << 10
 
 
 def create_future_log(
@@ -26,7 +26,7 @@ def create_future_log(
 ) -> PartitionLog:
     """Create an empty future log for `source` in `directory`. Raises `OSError`."""
     disk = directory.disk
-    name = name_out_of_use(source.topic, source.partition, unique, FUTURE_SUFFIX)
+    name = renamed_directory_name(source.topic, source.partition, unique, FUTURE_SUFFIX)
     path = f"{directory.path}/{name}"
     disk.mkdir(path)
     disk.replace(f"{path}/{PARTITION_METADATA}", encode_partition_metadata(topic_id))
@@ -41,7 +41,7 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
     if future.log_end_offset < source.log_start_offset:
         future.truncate_fully_and_start_at(source.log_start_offset)
     offset, end_offset = future.log_end_offset, source.log_end_offset
-    read = source.read(offset, COPIED_AT_ONCE_BYTES, max_offset=end_offset, min_one_batch=True)
+    read = source.read(offset, COPY_STEP_BYTES, max_offset=end_offset, min_one_batch=True)
     if read.region is None:
         return 0
     try:

@@ -23,7 +23,7 @@ from minikafka.server.log.transaction_index import AbortedTransaction
 
 _LOG = logging.getLogger("minikafka.log")
 
-_FOR_EVER_MS = 2**62
+_NEVER_EXPIRES_MS = 2**62
 _WRONG_CRC = "the batch does not match its CRC"
 _unpack_length = Struct(">8xi").unpack_from
 
@@ -136,7 +136,7 @@ def verified_aborted_transactions(
 def _derive_aborted(
     segments: Sequence[Segment], segment: Segment, snapshots: ProducerSnapshots
 ) -> list[AbortedTransaction]:
-    states = ProducerStates(_FOR_EVER_MS)
+    states = ProducerStates(_NEVER_EXPIRES_MS)
     start = snapshots.load(states, segment.base_offset, wall_ms=0)
     found: list[AbortedTransaction] = []
     first = max(0, index_of_segment(segments, start or 0))

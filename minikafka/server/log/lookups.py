@@ -12,7 +12,7 @@ from minikafka.records.errors import CorruptRecordError
 from minikafka.records.record import decode_records
 from minikafka.server.log.errors import CorruptLogError
 from minikafka.server.log.indexes import TimeEntry
-from minikafka.server.log.segment import Segment, has_time
+from minikafka.server.log.segment import Segment, matches_time_entry
 from minikafka.server.log.segment_files import LOG_SUFFIX
 
 
@@ -56,7 +56,7 @@ def latest(segments: Sequence[Segment]) -> RecordPosition | None:
 def _search(segment: Segment, timestamp: int, start_offset: int) -> RecordPosition | None:
     known, relative = segment.time_index.lookup(timestamp)
     entry = TimeEntry(known, segment.base_offset + relative)
-    if (known, relative) != (-1, 0) and not has_time(segment, entry):
+    if (known, relative) != (-1, 0) and not matches_time_entry(segment, entry):
         segment.rebuild_indexes(f"no batch has timestamp {known} at offset {entry.offset}")
         relative = segment.time_index.lookup(timestamp)[1]
     from_offset = segment.base_offset + relative

@@ -33,7 +33,7 @@ class FoundPartition(NamedTuple):
     topic_id: UUID | None
 
 
-def name_out_of_use(topic: str, partition: int, unique: UUID, suffix: str) -> str:
+def renamed_directory_name(topic: str, partition: int, unique: UUID, suffix: str) -> str:
     """Return the name for a deleted, stray or future directory, shortening long topic names."""
     tail = f"-{partition}.{unique.hex}{suffix}"
     return f"{topic[: _NAME_LENGTH_MAX - len(tail)]}{tail}"

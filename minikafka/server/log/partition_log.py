@@ -240,7 +240,7 @@ class PartitionLog:
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Delete all data and restart the log at `offset`, as after fetching a Raft snapshot."""
         self._require_descriptor()
-        self.segments.start_anew(offset)
+        self.segments.reset_to(offset)
         self.log_start_offset = self.log_end_offset = self.recovery_point = offset
         self.leader_epochs.clear()
         self._unflushed.write_leader_epochs(self.leader_epochs)

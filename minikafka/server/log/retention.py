@@ -33,11 +33,11 @@ def deletable_counts(
     ends = [segment.base_offset for segment in segments[1 : max_count + 1]] + [log_end_offset]
     counts: dict[str, int] = {}
 
-    def take(reason: str, may_go: Callable[[Segment, int], bool]) -> None:
+    def take(reason: str, is_deletable: Callable[[Segment, int], bool]) -> None:
         for count in range(sum(counts.values()), min(len(segments), max_count)):
             segment, end = segments[count], ends[count]
             is_empty_active = count == len(segments) - 1 and segment.size == 0
-            if is_empty_active or end > high_watermark or not may_go(segment, end):
+            if is_empty_active or end > high_watermark or not is_deletable(segment, end):
                 break
             counts[reason] = counts.get(reason, 0) + 1
 

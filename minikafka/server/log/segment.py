@@ -173,7 +173,7 @@ class Segment:
     def _read_timestamps(self) -> None:
         timestamp, relative_offset = self.time_index.last()
         self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
-        if timestamp >= 0 and not has_time(self, self.largest):
+        if timestamp >= 0 and not matches_time_entry(self, self.largest):
             self.rebuild_indexes(
                 f"no batch has timestamp {timestamp} at offset {self.largest.offset}"
             )
@@ -184,7 +184,7 @@ class Segment:
             if timestamp >= 0:
                 break
             # If the time index is empty, scan the headers. Kafka uses the file's age instead.
-            if header.max_timestamp > self.largest.timestamp and is_expressible(self, header):
+            if header.max_timestamp > self.largest.timestamp and fits_in_index(self, header):
                 self.largest = TimeEntry(header.max_timestamp, header.last_offset)
 
     def load_for_appending(self) -> None:
@@ -213,7 +213,7 @@ class Segment:
         try:
             for position, header in self.headers(end=size):
                 self.size = position
-                if is_expressible(self, header):
+                if fits_in_index(self, header):
                     extent = header.last_offset, header.max_timestamp, header.size_bytes
                     self.batch_appended(*extent, DEFAULT_INDEX_INTERVAL_BYTES)
         finally:
@@ -298,7 +298,7 @@ class Segment:
         timestamp, relative_offset = self.time_index.last()
         self.largest = TimeEntry(timestamp, self.base_offset + relative_offset)
         for _, header in self.headers(self.index.lookup(relative_offset)[1]):
-            if header.max_timestamp > self.largest.timestamp and is_expressible(self, header):
+            if header.max_timestamp > self.largest.timestamp and fits_in_index(self, header):
                 self.largest = TimeEntry(header.max_timestamp, header.last_offset)
 
     # -- reading ----------------------------------------------------------------------------------
@@ -365,12 +365,12 @@ class Segment:
             self._file = None
 
 
-def is_expressible(segment: Segment, header: BatchHeader) -> bool:
+def fits_in_index(segment: Segment, header: BatchHeader) -> bool:
     """Return whether the batch's offset fits into the segment's 32-bit relative index entries."""
     return 0 <= header.last_offset - segment.base_offset <= MAX_RELATIVE_OFFSET
 
 
-def has_time(segment: Segment, entry: TimeEntry) -> bool:
+def matches_time_entry(segment: Segment, entry: TimeEntry) -> bool:
     """Return whether a time index entry matches the timestamp of the batch at its offset."""
     position, size, base_offset, _ = segment.find(entry.offset)
     if not size or base_offset > entry.offset:

@@ -117,14 +117,14 @@ class LogSegments:
 
     def with_aborted_transactions(self, offset: int) -> Iterator[Segment]:
         """Yield the segments from `offset` on that may contain aborted transactions."""
-        places = self._with_aborted
-        if places is None:
+        with_aborted = self._with_aborted
+        if with_aborted is None:
             indexes = enumerate(segment.transaction_index for segment in self.all[:-1])
-            places = [at for at, index in indexes if index.exists or index.is_incomplete]
-            self._with_aborted = places
-        first = bisect_left(places, bisect_right(self.base_offsets, offset) - 1)
-        for at in range(first, len(places)):
-            yield self.all[places[at]]
+            with_aborted = [at for at, index in indexes if index.exists or index.is_incomplete]
+            self._with_aborted = with_aborted
+        first = bisect_left(with_aborted, bisect_right(self.base_offsets, offset) - 1)
+        for at in range(first, len(with_aborted)):
+            yield self.all[with_aborted[at]]
         yield self.active
 
     def at(self, offset: int) -> Segment:
@@ -161,7 +161,7 @@ class LogSegments:
 
     # -- rolling ----------------------------------------------------------------------------------
 
-    def has_room(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
+    def has_space(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
         """Return whether the active segment certainly has space for `size` bytes up to
         `last_offset`.
 
@@ -186,7 +186,7 @@ class LogSegments:
         if active.roll_at == ROLL_TIME_UNKNOWN:
             active.load_for_appending()
             self.set_roll_limits(active.first_timestamp)
-        return not self.has_room(header.max_timestamp, last_offset, size, wall_ms)
+        return not self.has_space(header.max_timestamp, last_offset, size, wall_ms)
 
     def set_roll_limits(self, first_timestamp: int) -> None:
         """Compute the time and the index size at which the active segment must roll.
@@ -238,7 +238,7 @@ class LogSegments:
         self._use(kept)
         return end_offset
 
-    def start_anew(self, base_offset: int) -> None:
+    def reset_to(self, base_offset: int) -> None:
         """Delete all segments and create an empty segment at `base_offset`."""
         self.truncation_count += 1
         self._delete(self.all)

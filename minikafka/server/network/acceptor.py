@@ -39,7 +39,7 @@ class Acceptor:
         self._first_is_recorded = False
         self._rate_timer: asyncio.TimerHandle | None = None
 
-    def may_enter_now(self, connection: Connection, now_ms: int) -> bool:
+    def admit_or_queue(self, connection: Connection, now_ms: int) -> bool:
         """Return True if a new connection can be admitted now. Otherwise, queue and mute it."""
         if not self.waiting and self._is_next_allowed(now_ms):
             return True
@@ -47,7 +47,7 @@ class Acceptor:
         self.waiting[connection] = None
         return False
 
-    def look_again(self) -> None:
+    def admit_waiting(self) -> None:
         """Admit as many waiting connections as the limits allow.
 
         Call this when a connection has closed, a rate delay has ended, or a limit has changed.
@@ -85,4 +85,4 @@ class Acceptor:
 
     def _rate_is_met(self) -> None:
         self._rate_timer = None
-        self.look_again()
+        self.admit_waiting()

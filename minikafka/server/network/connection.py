@@ -26,7 +26,7 @@ from minikafka.server.network.mute_state import (
 )
 from minikafka.server.network.request_receiver import RequestReceiver, RequestServer
 from minikafka.server.network.response_sender import ResponseSender
-from minikafka.server.network.sasl_gate import PendingLogins, SaslGate
+from minikafka.server.network.sasl_gate import PendingAuthentications, SaslGate
 from minikafka.server.security.listener import PLAINTEXT, ListenerSecurity
 
 logger = logging.getLogger("minikafka.network.connection")
@@ -35,7 +35,7 @@ logger = logging.getLogger("minikafka.network.connection")
 class ConnectionServer(RequestServer, Protocol):
     """The interface that a connection needs from the server that accepted it."""
 
-    logins: PendingLogins
+    pending_authentications: PendingAuthentications
 
     def admit(self, connection: "Connection") -> str | None:
         """Admit or queue a new connection and return None, or return the reason to reject it."""
@@ -105,7 +105,11 @@ class Connection(asyncio.BufferedProtocol):
             self.peer = (intern(peer[0]), peer[1])  # Many connections share the same host.
         if self.security.sasl is not None:
             self.receiver.gate = SaslGate(
-                self, self.receiver, self.security.sasl, self._server, self._server.logins
+                self,
+                self.receiver,
+                self.security.sasl,
+                self._server,
+                self._server.pending_authentications,
             )
         refusal = self._server.admit(self)
         if refusal:
@@ -120,7 +124,7 @@ class Connection(asyncio.BufferedProtocol):
         self.mute_state.reasons |= CLOSED
         self.receiver.drop()
         self.receiver.gate = None
-        self._server.logins.remove(self)
+        self._server.pending_authentications.remove(self)
         self._server.forget(self)
         self.sender.close()
         self.responses.lose_all()
@@ -146,9 +150,9 @@ class Connection(asyncio.BufferedProtocol):
         self.mute_state.reasons &= ~WRITE_PAUSED
         # Defer the work, because asyncio's transport closes twice if a write fails or the
         # connection is closed inside this callback.
-        self._server.loop.call_soon(self._go_on)
+        self._server.loop.call_soon(self._continue_after_pause)
 
-    def _go_on(self) -> None:
+    def _continue_after_pause(self) -> None:
         if not self.closed:
             self.sender.pump()
             self.serve_waiting()

@@ -139,14 +139,14 @@ class ConnectionQuotas:
         rate.record(now_ms)
         wait_ms = rate.throttle_time_ms(limit, now_ms)
         if wait_ms:
-            rate.take_back()
+            rate.undo_record()
         return wait_ms
 
     def _forget_quiet(self, now_ms: int) -> None:
         rates = self._measured_ip_rates
         for ip, rate in list(rates.items()):
             rate.throttle_time_ms(1, now_ms)
-            if rate.is_forgotten:
+            if rate.is_empty:
                 del rates[ip]
         while len(rates) >= _RATES_KEPT:
             del rates[next(iter(rates))]

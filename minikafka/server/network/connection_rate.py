@@ -28,7 +28,7 @@ class ConnectionRate:
         else:
             samples.append([now_ms, 1])
 
-    def take_back(self) -> None:
+    def undo_record(self) -> None:
         """Undo the last `record`, because that connection was rejected."""
         self._samples[-1][1] -= 1
 
@@ -48,6 +48,6 @@ class ConnectionRate:
         return min(max(needed_ms - elapsed_ms, 0), self._sample_ms)
 
     @property
-    def is_forgotten(self) -> bool:
+    def is_empty(self) -> bool:
         """Whether all samples have expired."""
         return not self._samples

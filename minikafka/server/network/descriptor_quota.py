@@ -18,7 +18,7 @@ from minikafka.server.network.connection_quotas import ConnectionQuotas
 
 logger = logging.getLogger("minikafka.network.descriptor_quota")
 
-_LOOK_EVERY_S: Final = 0.5
+_SCAN_INTERVAL_S: Final = 0.5
 _SILENT_S: Final = 0.5
 """The idle time after which a connection that never received a response may be evicted."""
 _IDLE_S: Final = 10.0
@@ -46,9 +46,9 @@ class DescriptorQuota:
         self._count_sockets = count_sockets
         self._loop = asyncio.get_running_loop()
         self._idle: list[Connection] = []  # The last entry is evicted first.
-        self._next_look_s = self._next_warning_s = 0.0
+        self._next_scan_s = self._next_warning_s = 0.0
 
-    def has_room(self, listener: str) -> bool:
+    def has_capacity(self, listener: str) -> bool:
         """Return whether the descriptor budget allows this listener to accept a connection."""
         shares = descriptor_shares()
         allowed = shares.to_controller if self.is_beside_broker else shares.clients
@@ -56,15 +56,15 @@ class DescriptorQuota:
             allowed += shares.between_brokers
         return self._count_sockets() + len(self.arriving) < allowed
 
-    def make_room(self) -> bool:
+    def evict_idle_connection(self) -> bool:
         """Close the least important idle connection. Return False if no connection is idle."""
         now = self._loop.time()
-        if now >= self._next_look_s:
-            self._next_look_s = now + _LOOK_EVERY_S
+        if now >= self._next_scan_s:
+            self._next_scan_s = now + _SCAN_INTERVAL_S
             self._find_idle(now)
         while self._idle:
             connection = self._idle.pop()
-            if not connection.closed and _may_go(connection, now):
+            if not connection.closed and _is_evictable(connection, now):
                 connection.abort(
                     "the connection is idle and a new connection needs its file descriptor"
                 )
@@ -73,7 +73,7 @@ class DescriptorQuota:
 
     def _find_idle(self, now: float) -> None:
         open_ones = [each for each in self._connections if not each.closed]
-        self._idle = [each for each in open_ones if _may_go(each, now)]
+        self._idle = [each for each in open_ones if _is_evictable(each, now)]
         self._idle.sort(key=lambda each: (each.was_answered, each.quiet_since), reverse=True)
         if now >= self._next_warning_s and open_ones:
             self._next_warning_s = now + _WARN_EVERY_S
@@ -88,7 +88,7 @@ class DescriptorQuota:
             )
 
 
-def _may_go(connection: Connection, now: float) -> bool:
+def _is_evictable(connection: Connection, now: float) -> bool:
     if connection.was_active() or connection.busy:
         connection.quiet_since = now
     return now - connection.quiet_since >= (_IDLE_S if connection.was_answered else _SILENT_S)

@@ -44,8 +44,8 @@ class Handshakes:
         self._loop = loop
         self._timers: dict[Handshake, asyncio.TimerHandle] = {}
         self._begun: dict[Handshake, None] = {}
-        self._going_on: dict[Handshake, None] = {}
-        self._beginning: dict[Handshake, None] = {}
+        self._ready_to_continue: dict[Handshake, None] = {}
+        self._ready_to_start: dict[Handshake, None] = {}
         self._is_scheduled = False
 
     def add(self, handshake: Handshake) -> None:
@@ -57,18 +57,20 @@ class Handshakes:
 
     def wait_for_turn(self, handshake: Handshake) -> None:
         """Schedule a call to the handshake's `step`, because new data has arrived."""
-        (self._going_on if handshake in self._begun else self._beginning)[handshake] = None
+        (self._ready_to_continue if handshake in self._begun else self._ready_to_start)[
+            handshake
+        ] = None
         self._schedule()
 
     def remove(self, handshake: Handshake) -> None:
         """Stop tracking a handshake that has finished or failed. Ignore unknown handshakes."""
         if handshake in self._timers:
             self._timers.pop(handshake).cancel()
-            for handshakes in (self._begun, self._going_on, self._beginning):
+            for handshakes in (self._begun, self._ready_to_continue, self._ready_to_start):
                 handshakes.pop(handshake, None)
 
     def _schedule(self) -> None:
-        if not self._is_scheduled and (self._going_on or self._beginning):
+        if not self._is_scheduled and (self._ready_to_continue or self._ready_to_start):
             self._is_scheduled = True
             self._loop.call_soon(self._take_slice, self._loop.time())
 
@@ -76,7 +78,7 @@ class Handshakes:
         now = self._loop.time()
         until = now + min(max(now - scheduled_at, _SLICE_MIN_S), _SLICE_MAX_S)
         try:
-            while waiting := self._going_on or self._beginning:
+            while waiting := self._ready_to_continue or self._ready_to_start:
                 handshake = next(iter(waiting))
                 del waiting[handshake]
                 self._begun[handshake] = None

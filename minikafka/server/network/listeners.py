@@ -53,14 +53,17 @@ class Listeners:
         self._ports: dict[str, int] = {}
         self._security_of: dict[str, ListenerSecurity] = {}
         self.configured: dict[str, Listener] = {}
-        self._server = Server(network_limits(settings), _too_early)
+        self._server = Server(network_limits(settings), _reject_before_accept)
         self.connection_quotas = self._server.quotas
         self.descriptor_quota = self._server.descriptors
 
     @property
     def addresses(self) -> list[Address]:
         """The address of each listener, with the port that is actually bound."""
-        return [(name, told.host, self._ports[name]) for name, told in self.configured.items()]
+        return [
+            (name, advertised.host, self._ports[name])
+            for name, advertised in self.configured.items()
+        ]
 
     @property
     def connections(self) -> Collection[Connection]:
@@ -168,25 +171,27 @@ class Listeners:
         first = {listener.name: listener for listener in settings.listeners}
         endpoints = []
         for name, _, bound_port in self.addresses:
-            told: Listener | None = self.configured[name]
+            advertised: Listener | None = self.configured[name]
             if settings.advertised_listeners and name in first:
-                told = settings.advertised(name)
-                if told is not None:
-                    told = _moved_along(told, first[name], self.configured[name])
-            if told is not None:
-                host, port = reachable_host(told.host), told.port or bound_port
-                endpoints.append((name, host, port, told.security_protocol))
+                advertised = settings.advertised(name)
+                if advertised is not None:
+                    advertised = _follow_moved_listener(
+                        advertised, first[name], self.configured[name]
+                    )
+            if advertised is not None:
+                host, port = reachable_host(advertised.host), advertised.port or bound_port
+                endpoints.append((name, host, port, advertised.security_protocol))
         return endpoints
 
     def of_controller(self) -> list[Endpoint]:
         """Return the endpoints that the controller registers, preferring advertised addresses."""
         settings = self._settings
         protocols = {found.name: found.security_protocol for found in settings.listeners}
-        told = {found.name: found for found in settings.advertised_listeners}
+        advertised = {found.name: found for found in settings.advertised_listeners}
         endpoints = []
         for name, host, port in self.addresses:
-            if name in told:
-                host, port = told[name].host, told[name].port or port
+            if name in advertised:
+                host, port = advertised[name].host, advertised[name].port or port
             endpoints.append((name, reachable_host(host), port, protocols[name]))
         return endpoints
 
@@ -228,13 +233,13 @@ async def _by_address(limits: Mapping[str, int]) -> dict[str, int]:
     return found
 
 
-def _moved_along(told: Listener, first: Listener, now: Listener) -> Listener:
-    host = now.host if told.host == first.host else told.host
-    port = now.port if told.port == first.port else told.port
-    return told._replace(host=host, port=port)
+def _follow_moved_listener(advertised: Listener, first: Listener, now: Listener) -> Listener:
+    host = now.host if advertised.host == first.host else advertised.host
+    port = now.port if advertised.port == first.port else advertised.port
+    return advertised._replace(host=host, port=port)
 
 
-def _too_early(exchange: Exchange, frame: memoryview) -> None:
+def _reject_before_accept(exchange: Exchange, frame: memoryview) -> None:
     raise AssertionError("a request arrived before `accept` was called")
 
 
@@ -250,9 +255,9 @@ def network_limits(settings: BrokerSettings) -> NetworkLimits:
         max_connection_creation_rate=settings.max_connection_creation_rate,
         max_connections_per_ip=settings.max_connections_per_ip,
         max_connections_per_ip_overrides=settings.max_connections_per_ip_overrides,
-        send_buffer_bytes=_chosen(settings, "socket.send.buffer.bytes", OS_DEFAULT),
-        receive_buffer_bytes=_chosen(settings, "socket.receive.buffer.bytes", OS_DEFAULT),
-        listen_backlog=_chosen(settings, "socket.listen.backlog.size", LISTEN_BACKLOG),
+        send_buffer_bytes=_explicit_or(settings, "socket.send.buffer.bytes", OS_DEFAULT),
+        receive_buffer_bytes=_explicit_or(settings, "socket.receive.buffer.bytes", OS_DEFAULT),
+        listen_backlog=_explicit_or(settings, "socket.listen.backlog.size", LISTEN_BACKLOG),
         listeners={
             listener.name: ListenerLimits(
                 settings.of_listener(listener.name, "max.connections"),
@@ -266,7 +271,7 @@ def network_limits(settings: BrokerSettings) -> NetworkLimits:
     )
 
 
-def _chosen(settings: BrokerSettings, key: str, otherwise: int) -> int:
+def _explicit_or(settings: BrokerSettings, key: str, otherwise: int) -> int:
     """Return a socket setting if it was set explicitly, and `otherwise` instead of Kafka's default.
 
     Kafka's 100 KiB buffers disable the kernel's auto-tuning, so a megabyte would take several event

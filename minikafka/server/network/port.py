@@ -25,17 +25,17 @@ _ACCEPTS_PER_TURN: Final = 64
 _PAUSE_S: Final = 0.1
 
 
-class Room(Protocol):
+class DescriptorBudget(Protocol):
     """Decides whether a file descriptor is available for another connection."""
 
     arriving: Scope
     """The tasks that turn accepted sockets into connections."""
 
-    def has_room(self, listener: str) -> bool:
+    def has_capacity(self, listener: str) -> bool:
         """Return whether this listener may accept another connection now."""
         ...
 
-    def make_room(self) -> bool:
+    def evict_idle_connection(self) -> bool:
         """Close an idle connection to free a descriptor. Return False if no connection is idle."""
         ...
 
@@ -44,14 +44,18 @@ class Port:
     """A port that is bound on all addresses of a host. Clients are refused until `start`."""
 
     def __init__(
-        self, listener: str, bound: asyncio.Server, new_protocol: NewProtocol, room: Room
+        self,
+        listener: str,
+        bound: asyncio.Server,
+        new_protocol: NewProtocol,
+        budget: DescriptorBudget,
     ) -> None:
         self.number = _numbers(bound)[0]
         self.hosts: list[str] = [each.getsockname()[0] for each in bound.sockets]
         self._listener = listener
         self._bound = bound
         self._new_protocol = new_protocol
-        self._room = room
+        self._budget = budget
         self._loop = asyncio.get_running_loop()
         self._sockets: list[socket.socket] = []
         self._paused: asyncio.TimerHandle | None = None
@@ -100,11 +104,11 @@ class Port:
         self._paused = self._loop.call_later(_PAUSE_S, self._watch)
 
     def _accept(self, listening: socket.socket) -> None:
-        room = self._room
-        if not room.has_room(self._listener) and not room.make_room():
+        budget = self._budget
+        if not budget.has_capacity(self._listener) and not budget.evict_idle_connection():
             self._pause()
         for _ in range(_ACCEPTS_PER_TURN):
-            if not room.has_room(self._listener):
+            if not budget.has_capacity(self._listener):
                 return
             try:
                 accepted, _ = listening.accept()
@@ -124,7 +128,7 @@ class Port:
                 accepted.close()
 
         taking = self._loop.connect_accepted_socket(self._new_protocol, accepted)
-        self._room.arriving.spawn(taking, "accept").add_done_callback(close_unless_taken)
+        self._budget.arriving.spawn(taking, "accept").add_done_callback(close_unless_taken)
 
 
 async def bind(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:

@@ -1,7 +1,7 @@
 """Blocks a connection's requests until the client has authenticated with SASL.
 
 The gate is removed once the connection has a session that never expires. Listeners without SASL
-have no gate. `PendingLogins` limits the resources that unauthenticated connections can use.
+have no gate. `PendingAuthentications` limits the resource use of unauthenticated connections.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("minikafka.network.sasl_gate")
 
-LOGIN_TIMEOUT_S: Final = 30.0
+AUTHENTICATION_TIMEOUT_S: Final = 30.0
 PENDING_MAX: Final = 10_000
 PENDING_MAX_BYTES: Final = 16 << 20
 """The request memory that all unauthenticated connections may use together."""
 
 
-class PendingLogins:
+class PendingAuthentications:
     """The connections of a server that have not authenticated yet, oldest first.
 
-    Each connection must authenticate within `LOGIN_TIMEOUT_S`. If there are too many, the oldest is
-    closed. If they use too much memory, the largest user is closed. Normal clients authenticate
-    quickly with small requests, so they are not affected.
+    Each connection must authenticate within `AUTHENTICATION_TIMEOUT_S`. If there are too many, the
+    oldest is closed. If they use too much memory, the largest user is closed. Normal clients
+    authenticate quickly with small requests, so they are not affected.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -48,9 +48,9 @@ class PendingLogins:
             )
         # Log the timeout at debug level, because controllers and port monitors connect without
         # sending.
-        reason = f"the client did not authenticate within {LOGIN_TIMEOUT_S:g} s"
+        reason = f"the client did not authenticate within {AUTHENTICATION_TIMEOUT_S:g} s"
         self._timers[connection] = self._loop.call_later(
-            LOGIN_TIMEOUT_S, connection.abort, reason, logging.DEBUG
+            AUTHENTICATION_TIMEOUT_S, connection.abort, reason, logging.DEBUG
         )
 
     def holds(self, connection: ClientConnection, size: int) -> None:
@@ -88,7 +88,7 @@ class SaslGate:
         receiver: RequestReceiver,
         listener: SaslListener,
         server: RequestServer,
-        pending: PendingLogins,
+        pending: PendingAuthentications,
     ) -> None:
         self._connection = connection
         self._receiver = receiver

@@ -17,7 +17,7 @@ from minikafka.server.network.memory_pool import MemoryPool
 from minikafka.server.network.mute_state import NOT_ADMITTED
 from minikafka.server.network.port import Port, bind
 from minikafka.server.network.request_receiver import RequestReceiver
-from minikafka.server.network.sasl_gate import PendingLogins
+from minikafka.server.network.sasl_gate import PendingAuthentications
 from minikafka.server.network.tls_transport import TlsTransport
 from minikafka.server.security.listener import PLAINTEXT, ListenerSecurity
 
@@ -59,7 +59,7 @@ class Server:
         self.serve = serve
         self.loop = asyncio.get_running_loop()
         self.memory = MemoryPool(limits.queued_max_bytes, limits.request_max_bytes)
-        self.logins = PendingLogins(self.loop)
+        self.pending_authentications = PendingAuthentications(self.loop)
         self._handshakes = Handshakes(self.loop)
         self.connections: dict[Connection, None] = {}
         self.descriptors = DescriptorQuota(self.connections, self.quotas, self._count_sockets)
@@ -150,7 +150,7 @@ class Server:
         self._close_excess()
         for acceptor in self._acceptors.values():
             acceptor.limits_changed()
-            acceptor.look_again()
+            acceptor.admit_waiting()
 
     def admit(self, connection: Connection) -> str | None:
         """Admit or queue a new connection and return None, or return the reason to reject it."""
@@ -159,7 +159,7 @@ class Server:
             return "the broker is shutting down"
         now = self.loop.time()
         acceptor = self._acceptors.get(connection.listener)
-        if acceptor is None or acceptor.may_enter_now(connection, int(now * 1000)):
+        if acceptor is None or acceptor.admit_or_queue(connection, int(now * 1000)):
             return self._enter(connection, now)
         if len(acceptor.waiting) > WAITING_MAX:
             del acceptor.waiting[connection]
@@ -218,7 +218,7 @@ class Server:
             self.quotas.release(connection.listener, connection.peer[0])
             for acceptor in self._acceptors.values():
                 if acceptor.waiting:
-                    acceptor.look_again()
+                    acceptor.admit_waiting()
             if self._empty is not None and not self.connections and not self._empty.done():
                 self._empty.set_result(None)
         elif connection in self._throttled:

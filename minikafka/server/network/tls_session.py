@@ -31,7 +31,7 @@ class TlsSession:
     """The OpenSSL state of one connection, which is created by the first handshake step.
 
     Pass the data from the socket to `receive`. `handshake_bytes` counts the handshake bytes that
-    the client has sent. `peer_is_through` is true after the client's close_notify has arrived.
+    the client has sent. `peer_has_closed` is true after the client's close_notify has arrived.
     """
 
     __slots__ = (
@@ -41,7 +41,7 @@ class TlsSession:
         "_outgoing",
         "_tls",
         "handshake_bytes",
-        "peer_is_through",
+        "peer_has_closed",
         "receive",
     )
 
@@ -54,7 +54,7 @@ class TlsSession:
         self._is_tls = True
         self.receive = self._incoming.write
         self.handshake_bytes = 0
-        self.peer_is_through = False
+        self.peer_has_closed = False
 
     def receive_handshake(self, data: memoryview) -> None:
         """Pass data from the socket to OpenSSL while the handshake is in progress."""
@@ -62,7 +62,7 @@ class TlsSession:
             self._is_tls = data[0] == _HANDSHAKE_RECORD
         self.handshake_bytes += self.receive(data)
 
-    def shake_hands(self, contexts: SslContexts) -> bool:
+    def continue_handshake(self, contexts: SslContexts) -> bool:
         """Continue the handshake with the received data, and return whether it is complete.
 
         The `contexts` of the first call are used for the whole session. Raises `HandshakeRefused`
@@ -122,15 +122,15 @@ class TlsSession:
         Raises `ssl.SSLError` if the data is invalid.
         """
         tls, incoming = self._tls, self._incoming
-        size, room = 0, len(buffer)
+        size, capacity = 0, len(buffer)
         try:
             while incoming.pending or tls.pending():
-                if size == room:
+                if size == capacity:
                     return size, True
                 # With a buffer, `read` returns a count.
-                count: int = tls.read(room - size, buffer[size:])  # type: ignore[assignment]
+                count: int = tls.read(capacity - size, buffer[size:])  # type: ignore[assignment]
                 if not count:
-                    self.peer_is_through = True
+                    self.peer_has_closed = True
                     return size, True
                 size += count
         except ssl.SSLWantReadError:

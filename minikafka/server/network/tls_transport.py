@@ -123,7 +123,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         try:
             if self._factory.is_closed:
                 self._session.refuse("the TLS settings of this listener could not be applied")
-            if self._session.shake_hands(self._factory.contexts):
+            if self._session.continue_handshake(self._factory.contexts):
                 # With SASL, the principal comes from SASL authentication instead.
                 if self.connection.security.sasl is None:
                     self.connection.principal = self._session.principal()
@@ -133,7 +133,7 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._refuse(str(error))
         else:
             self._send_records()
-            self._read_on()
+            self._deliver_and_resume()
 
     def give_up(self, reason: str) -> None:
         """Abort the handshake. Log at debug level if the client sent nothing, like a port check."""
@@ -186,7 +186,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         """Resume delivering data in the next event loop iteration, to avoid reentrancy."""
         self._is_reading = True
         if self._state is _OPEN:
-            asyncio.get_running_loop().call_soon(self._read_on)
+            asyncio.get_running_loop().call_soon(self._deliver_and_resume)
 
     def close(self) -> None:
         """Close the socket after all buffered data has been sent."""
@@ -215,7 +215,7 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     # --- moving data between the socket and the connection
 
-    def _read_on(self) -> None:
+    def _deliver_and_resume(self) -> None:
         """Deliver the buffered data and then resume reading, so that EOF is seen after all data."""
         self._deliver()
         if not self.is_closing() and (self._is_reading or self._state is not _OPEN):
@@ -225,7 +225,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         """Decrypt the received data into the connection's buffers, until the connection pauses."""
         connection, session, has_more = self.connection, self._session, True
         while has_more and self._is_reading and self._state is _OPEN:
-            if session.peer_is_through:
+            if session.peer_has_closed:
                 connection.eof_received()
                 self.close()
                 return

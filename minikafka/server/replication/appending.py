@@ -99,7 +99,7 @@ class RecordAppender:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if header.producer_id >= 0:
             partition.log.producers.check_epoch(header.producer_id, header.producer_epoch)
-        return self._append(partition, batch, header, _ACKS_ALL, wall_ms, is_clients=False)
+        return self._append(partition, batch, header, _ACKS_ALL, wall_ms, is_from_client=False)
 
     def _append(
         self,
@@ -109,17 +109,17 @@ class RecordAppender:
         acks: int,
         wall_ms: int,
         verified: VerificationState | None = None,
-        is_clients: bool = True,
+        is_from_client: bool = True,
     ) -> Appended:
         """Append a validated batch, update the traffic metrics, and wake the waiting requests.
 
         Raises `NOT_ENOUGH_REPLICAS`, `KAFKA_STORAGE_ERROR`, or an error of the producer state
         checks.
         """
-        if header.attributes & TRANSACTIONAL_BIT and is_clients:
+        if header.attributes & TRANSACTIONAL_BIT and is_from_client:
             partition.log.producers.check_transaction(header, verified)
         try:
-            appended = partition.append(batch, header, acks, wall_ms, is_clients)
+            appended = partition.append(batch, header, acks, wall_ms, is_from_client)
         except OSError as error:
             self._replicas.storage_failed(partition, error)
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR) from error

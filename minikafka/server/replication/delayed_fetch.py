@@ -135,7 +135,7 @@ class DelayedFetch:
             else:
                 if read is not None:
                     size += read.size
-                    is_enough = is_enough or read.is_elsewhere
+                    is_enough = is_enough or read.is_redirect
                     reads.append((fetch, read))
                 elif not is_incremental or partitions.has_news(fetch):
                     reads.append((fetch, None))

@@ -153,7 +153,7 @@ class FetchSessionCache:
     ) -> FetchSession | None:
         """Create a session. Return None if the cache is full, so the client fetches without one."""
         privileged = replica_id != CONSUMER
-        if len(self._by_id) >= self._slots and not self._make_room(privileged, now_ms):
+        if len(self._by_id) >= self._slots and not self._evict_session(privileged, now_ms):
             return None
         session_id = 0
         while session_id == 0 or session_id in self._by_id:
@@ -190,7 +190,7 @@ class FetchSessionCache:
         if session is not None:
             session.close()
 
-    def _make_room(self, privileged: bool, now_ms: int) -> bool:
+    def _evict_session(self, privileged: bool, now_ms: int) -> bool:
         oldest = next(iter(self._by_id.values()), None)
         if oldest is None:
             return False

@@ -162,7 +162,7 @@ class Partition:
         if self.is_leader:
             if is_new_epoch or not was_leader:
                 self._become_leader()
-            self._know_followers(now_ms)
+            self._update_followers(now_ms)
             self.advance_high_watermark()
         elif was_leader or is_new_epoch:
             self.followers, self.joining, self._counted = {}, frozenset(), ()
@@ -179,7 +179,7 @@ class Partition:
         self.flush_to = 0
         self.flush_if_due()
 
-    def _know_followers(self, now_ms: int) -> None:
+    def _update_followers(self, now_ms: int) -> None:
         """Create state for new followers and drop removed ones. ISR members start as caught up."""
         known = self.followers
         self.followers = {
@@ -280,7 +280,7 @@ class Partition:
         header: BatchHeader,
         acks: int,
         wall_ms: int,
-        is_clients: bool = True,
+        is_from_client: bool = True,
     ) -> Appended:
         """Write a validated batch to the log as the leader, unless the batch is a duplicate.
 
@@ -291,7 +291,7 @@ class Partition:
         if acks == -1 and len(self.isr) < self.effective_min_isr:
             raise KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)
         log = self.log
-        if header.producer_id >= 0 and is_clients:
+        if header.producer_id >= 0 and is_from_client:
             duplicate = log.producers.check(header)
             if duplicate is not None:
                 end = duplicate.base_offset + header.last_offset_delta + 1
@@ -339,9 +339,9 @@ class Partition:
         self.high_watermark = end
         return True
 
-    def follow_high_watermark(self, leaders: int) -> bool:
+    def follow_high_watermark(self, leader_high_watermark: int) -> bool:
         """Adopt the leader's high watermark, up to this log's end. Return whether it advanced."""
-        reached = min(leaders, self.log.log_end_offset)
+        reached = min(leader_high_watermark, self.log.log_end_offset)
         if reached <= self.high_watermark:
             return False
         self.high_watermark = reached

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
 
 _VERSION_OF_FOLLOWER_FETCH: Final = 11
-_AT_ONCE_BYTES: Final = 128 << 10
+_IN_MEMORY_MAX_BYTES: Final = 128 << 10
 """The maximum number of bytes per response that are read into memory.
 
 Further records are sent as file regions.
@@ -60,7 +60,7 @@ class FetchParams:
 class PartitionRead:
     """The result of reading one partition. The caller must release its file region, if any.
 
-    If `is_elsewhere` is true, there are no records and the client must change its fetch. Either its
+    If `is_redirect` is true, there are no records and the client must change its fetch. Either its
     log diverges at the (epoch, end offset) in `diverging`, or it should fetch from
     `preferred_replica`. `aborted` lists the aborted transactions for a `read_committed` fetch, and
     is None otherwise.
@@ -72,7 +72,7 @@ class PartitionRead:
     last_stable_offset: int
     log_start_offset: int
     aborted: list[AbortedTransaction] | None = None
-    is_elsewhere: bool = False
+    is_redirect: bool = False
     diverging: tuple[int, int] | None = None
     preferred_replica: int = NO_PREFERENCE
 
@@ -85,7 +85,7 @@ class PartitionRead:
 class PartitionReader:
     """Reads this broker's partitions for consumers and followers."""
 
-    __slots__ = ("_at_once_bytes", "_image", "_selects_replicas", "replicas")
+    __slots__ = ("_image", "_in_memory_max_bytes", "_selects_replicas", "replicas")
 
     def __init__(
         self, replicas: ReplicaManager, image: MetadataImage, settings: BrokerSettings
@@ -93,7 +93,9 @@ class PartitionReader:
         self.replicas = replicas
         self._image = image
         self._selects_replicas = settings.replica_selector_class is not None
-        self._at_once_bytes = 0 if settings.minikafka_send_path == "sendfile" else _AT_ONCE_BYTES
+        self._in_memory_max_bytes = (
+            0 if settings.minikafka_send_path == "sendfile" else _IN_MEMORY_MAX_BYTES
+        )
 
     def read(
         self, fetch: PartitionFetch, params: FetchParams, answer_bytes: int, is_first_try: bool
@@ -118,7 +120,9 @@ class PartitionReader:
         if not partition.is_leader and params.api_version < _VERSION_OF_FOLLOWER_FETCH:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         if fetch.last_fetched_epoch >= 0 or params.rack:
-            elsewhere = _diverging(partition, fetch) or self._nearer(partition, fetch, params.rack)
+            elsewhere = _diverging(partition, fetch) or self._preferred_replica_redirect(
+                partition, fetch, params.rack
+            )
             if elsewhere is not None:
                 return elsewhere
         if not params.reads_committed:
@@ -189,7 +193,7 @@ class PartitionReader:
                 return None
         return self._read_log(partition, fetch, params, bound, answer_bytes)
 
-    def _nearer(
+    def _preferred_replica_redirect(
         self, partition: Partition, fetch: PartitionFetch, rack: str
     ) -> PartitionRead | None:
         """Return a redirect to a follower in the consumer's `rack`, or None (KIP-392)."""
@@ -199,7 +203,7 @@ class PartitionReader:
         preferred = nearest_replica(partition, fetch.fetch_offset, rack, rack_of)
         if preferred == NO_PREFERENCE:
             return None
-        return replace(without_records(partition), is_elsewhere=True, preferred_replica=preferred)
+        return replace(without_records(partition), is_redirect=True, preferred_replica=preferred)
 
     def _read_log(
         self,
@@ -221,7 +225,7 @@ class PartitionReader:
         records: bytes | FileRegion | None
         try:
             records = log.reader.read_recent(
-                offset, bound, min(limit, self._at_once_bytes - answer_bytes)
+                offset, bound, min(limit, self._in_memory_max_bytes - answer_bytes)
             )
             if records is not None:
                 size = len(records)
@@ -262,7 +266,7 @@ def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple
 def _diverging(partition: Partition, fetch: PartitionFetch) -> PartitionRead | None:
     fetch.has_read_all = False
     found = diverging_epoch(partition, fetch.fetch_offset, fetch.last_fetched_epoch)
-    return found and replace(without_records(partition), is_elsewhere=True, diverging=found)
+    return found and replace(without_records(partition), is_redirect=True, diverging=found)
 
 
 def without_records(

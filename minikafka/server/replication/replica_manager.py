@@ -72,7 +72,7 @@ class ReplicaManager:
         # These replicas are assigned to this broker but not served. Their logs have not been
         # created yet, did not fit on the disk, or are in an offline directory.
         self._new = LogCreationQueue(wall_clock, self._start_replica)
-        self._without_room: dict[tuple[str, int], None] = {}
+        self._waiting_for_space: dict[tuple[str, int], None] = {}
         self._offline: dict[tuple[str, int], None] = {}
         self.on_started: list[Callable[[Partition], None]] = []
         self.on_misplaced: Callable[[str, int], None] = lambda topic, index: None
@@ -80,7 +80,7 @@ class ReplicaManager:
             settings=settings, directories=directories, wall_clock=wall_clock, random=random
         )
         self._deleted = LogDeletionQueue(self.log_manager, self.directory_failed)
-        self._full_directories = FullDirectories(self._room_again, self.directory_failed)
+        self._full_directories = FullDirectories(self._retry_after_shortage, self.directory_failed)
         # These components handle the partitions that this broker leads.
         self.isr_manager = IsrManager(settings=settings, image=image, purgatory=purgatory)
         self.follower_fetch_waits = FollowerFetchWaits(purgatory)
@@ -134,7 +134,7 @@ class ReplicaManager:
         """
         if self._image.partition(topic, index) is None:
             return KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        if (topic, index) in self._offline or (topic, index) in self._without_room:
+        if (topic, index) in self._offline or (topic, index) in self._waiting_for_space:
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR)
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
@@ -209,7 +209,7 @@ class ReplicaManager:
         image = topic.partitions[index]
         self._deleted.finish(key)
         # A metadata change can trigger this retry before the disk has space.
-        self._without_room.pop(key, None)
+        self._waiting_for_space.pop(key, None)
         logs = self.log_manager
         directory = logs.directory_of(*key) or logs.choose_directory(*key, image)
         if directory is None:
@@ -219,7 +219,7 @@ class ReplicaManager:
         try:
             log = logs.open_log(directory, topic, index, self._configs.of(topic.name))
         except OSError as error:
-            (self._without_room if is_shortage(error) else self._offline)[key] = None
+            (self._waiting_for_space if is_shortage(error) else self._offline)[key] = None
             self.directory_failed(directory, error)
             return
         partition = Partition(self._node_id, topic.name, topic.topic_id, index, log)
@@ -261,7 +261,7 @@ class ReplicaManager:
             del self._by_name[key], self._by_id[topic_id.int, index]
             self._retire(partition)
         self.alter_log_dirs.cancel(topic, index)
-        for not_served in (self._new.waiting, self._without_room, self._offline):
+        for not_served in (self._new.waiting, self._waiting_for_space, self._offline):
             not_served.pop(key, None)
         self._deleted.waiting.setdefault(key, self._configs.of(topic))
 
@@ -326,10 +326,10 @@ class ReplicaManager:
             self._retire(partition)
         self._on_offline(directory, error)
 
-    def _room_again(self) -> None:
+    def _retry_after_shortage(self) -> None:
         """Retry opening or creating the logs that failed for lack of disk space or descriptors."""
-        self._new.waiting.update(self._without_room)
-        self._without_room.clear()
+        self._new.waiting.update(self._waiting_for_space)
+        self._waiting_for_space.clear()
         self._new.run()
 
     async def close(self, broker_epoch: int) -> None:

@@ -209,6 +209,6 @@ async def test_retention_takes_many_segments_in_steps_and_says_why(
     starts = [partition.log.log_start_offset for _ in aging.maintenance.delete_old_segments()]
     assert starts == [maintenance.SEGMENTS_PER_STEP, count - 1, count]
     assert caplog.messages == [
-        f"many-0: offsets 0 to {count - 1} are deleted, {count} segments: "
+        f"many-0: deleted offsets 0 to {count - 1} ({count} segments) because "
         "they are older than retention.ms=604800000"
     ]

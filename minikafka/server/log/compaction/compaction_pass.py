@@ -22,7 +22,7 @@ offset.
 """
 
 import struct
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from itertools import pairwise
 from typing import Protocol
 
@@ -38,16 +38,24 @@ from minikafka.server.log.compaction.batch_filter import (
     filter_batch,
 )
 from minikafka.server.log.compaction.batch_reader import read_batch, records_of
-from minikafka.server.log.compaction.cleaned_segment import CleanedSegmentWriter
 from minikafka.server.log.compaction.cleaned_transactions import CleanedTransactionMetadata
 from minikafka.server.log.compaction.dirty_range import DirtySpan
 from minikafka.server.log.compaction.offset_map import LiveOffsets, OffsetMap
 from minikafka.server.log.compaction.record_positions import record_offsets
-from minikafka.server.log.compaction.segment_groups import Group, group_segments
 from minikafka.server.log.errors import LogChangedError
+from minikafka.server.log.indexes import OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES
 from minikafka.server.log.partition_log import PartitionLog
-from minikafka.server.log.segment import Segment
+from minikafka.server.log.segment import MAX_RELATIVE_OFFSET, Segment
+from minikafka.server.log.segment_files import CLEANED_SUFFIX
+from minikafka.server.settings.topic import TopicSettings
 
+GROUP_SEGMENTS_MAX = 16
+"""The maximum group size. Renaming more segments would block the event loop for over 1 ms."""
+
+Group = list[tuple[Segment, int]]
+"""The segments to merge into one, each paired with the base offset of the following segment."""
+
+BYTES_PER_STEP = 1 << 16
 _MALFORMED = (CorruptRecordError, MalformedRecordError, IndexError, struct.error)
 """The exceptions that indicate that a batch's records do not match its header."""
 _NOTHING_KNOWN = LiveOffsets(0, -1)
@@ -299,3 +307,69 @@ class Compaction:
             for segment, following in pairwise(self._log.segments.all)
             if following.base_offset > start and segment.base_offset < end
         ]
+
+
+def group_segments(
+    segments: Sequence[tuple[Segment, int]], settings: TopicSettings
+) -> Iterator[Group]:
+    """Yield groups of adjacent segments that fit into one segment.
+
+    `segments` holds (segment, next base offset) pairs. As in Kafka, the grouping uses the sizes
+    before compaction, so each later pass can merge more segments.
+    """
+    index_bytes_max = settings.segment_index_bytes
+    group: Group = []
+    size = offset_index_bytes = time_index_bytes = 0
+    for segment, next_offset in segments:
+        offsets = len(segment.index) * OFFSET_ENTRY_BYTES
+        times = len(segment.time_index) * TIME_ENTRY_BYTES
+        segment.forget_indexes()
+        size += segment.size
+        offset_index_bytes += offsets
+        time_index_bytes += times
+        if group and (
+            len(group) >= GROUP_SEGMENTS_MAX
+            or size > settings.segment_bytes
+            or offset_index_bytes > index_bytes_max
+            or time_index_bytes > index_bytes_max
+            or next_offset - 1 - group[0][0].base_offset > MAX_RELATIVE_OFFSET
+        ):
+            yield group
+            group = []
+            size, offset_index_bytes, time_index_bytes = segment.size, offsets, times
+        group.append((segment, next_offset))
+    if group:
+        yield group
+
+
+class CleanedSegmentWriter:
+    """Writes batches to a new segment, combining small batches and splitting up large writes."""
+
+    def __init__(
+        self, disk: Disk, directory: str, first: Segment, index_interval_bytes: int
+    ) -> None:
+        """Create the new segment with the base offset of `first`, the first segment that it
+        replaces.
+        """
+        self.segment = Segment.create(
+            disk, directory, first.base_offset, first.created_ms, file_suffix=CLEANED_SUFFIX
+        )
+        self._index_interval_bytes = index_interval_bytes
+        self._pending = bytearray()
+
+    def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
+        """Add a batch whose largest timestamp is `timestamp`. Yield the size of each resulting
+        write.
+        """
+        self.segment.batch_appended(last_offset, timestamp, len(batch), self._index_interval_bytes)
+        for start in range(0, len(batch), BYTES_PER_STEP):
+            self._pending += batch[start : start + BYTES_PER_STEP]
+            if len(self._pending) >= BYTES_PER_STEP:
+                yield self.write()
+
+    def write(self) -> int:
+        """Write all buffered data to the segment file and return the number of bytes written."""
+        pending, self._pending = self._pending, bytearray()
+        if pending:
+            self.segment.file.append([pending])
+        return len(pending)

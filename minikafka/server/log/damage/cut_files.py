@@ -79,7 +79,7 @@ class CutFiles:
 
         The rename is durable only after `flush`.
         """
-        path = self._make_room(offset)
+        path = self._prepare_path(offset)
         self._disk.rename(source, path)
         return path
 
@@ -88,7 +88,7 @@ class CutFiles:
 
         If the copy fails with `OSError`, the partial file is removed.
         """
-        path = self._make_room(offset)
+        path = self._prepare_path(offset)
         copy = self._disk.open(path)
         try:
             for position in range(start, end, _COPY_BYTES):
@@ -105,7 +105,7 @@ class CutFiles:
         """Flush the directory so that the renames are durable."""
         self._disk.fsync_dir_now(self._directory)
 
-    def _make_room(self, offset: int) -> str:
+    def _prepare_path(self, offset: int) -> str:
         """Delete the oldest `.cut` files and return the path for a new one."""
         times = {}
         for name in self._disk.listdir(self._directory):

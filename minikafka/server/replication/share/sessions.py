@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 TopicIdPartition = tuple["UUID", int]
 
-_LOOK_AT_ALL_MS: Final = 1000
+_RECHECK_INTERVAL_MS: Final = 1000
 
 
 class WaitingShareFetch(DelayedOperation, Protocol):
     """A ShareFetch request that is waiting in the purgatory."""
 
     def give_up(self) -> None:
-        """Stop waiting and respond without acquiring records."""
+        """Stop waiting and respond without acquiring any more records."""
         ...
 
 
@@ -38,7 +38,7 @@ class ShareSession:
     """
 
     __slots__ = (
-        "_looked_at_all_ms",
+        "_last_recheck_ms",
         "candidates",
         "connection",
         "epoch",
@@ -60,32 +60,34 @@ class ShareSession:
         self.candidates: dict[TopicIdPartition, None] = {}
         self.unanswered: dict[TopicIdPartition, None] = {}
         self.waiting: WaitingShareFetch | None = None
-        self._looked_at_all_ms = 0
+        self._last_recheck_ms = 0
 
-    def add(self, place: TopicIdPartition) -> None:
+    def add(self, partition: TopicIdPartition) -> None:
         """Add a partition to the session."""
-        if place not in self.partitions:
-            self.partitions[place] = self.candidates[place] = self.unanswered[place] = None
+        if partition not in self.partitions:
+            self.partitions[partition] = self.candidates[partition] = self.unanswered[partition] = (
+                None
+            )
 
-    def remove(self, place: TopicIdPartition) -> Any:
+    def remove(self, partition: TopicIdPartition) -> Any:
         """Remove a partition from the session, and return its share partition or None."""
-        self.candidates.pop(place, None)
-        self.unanswered.pop(place, None)
-        return self.partitions.pop(place, None)
+        self.candidates.pop(partition, None)
+        self.unanswered.pop(partition, None)
+        return self.partitions.pop(partition, None)
 
-    def changed(self, place: TopicIdPartition) -> None:
+    def changed(self, partition: TopicIdPartition) -> None:
         """Mark a partition as a candidate, because it may have records to acquire."""
-        if place in self.partitions:
-            self.candidates[place] = None
+        if partition in self.partitions:
+            self.candidates[partition] = None
 
-    def move_to_end(self, place: TopicIdPartition) -> None:
+    def move_to_end(self, partition: TopicIdPartition) -> None:
         """Move a partition to the end of the candidates, so that the others are served first."""
-        self.candidates[place] = self.candidates.pop(place, None)
+        self.candidates[partition] = self.candidates.pop(partition, None)
 
     def look_at_all_if_due(self, now_ms: int) -> None:
         """Periodically make all partitions candidates, as ACLs or group offsets can change."""
-        if now_ms - self._looked_at_all_ms >= _LOOK_AT_ALL_MS:
-            self._looked_at_all_ms = now_ms
+        if now_ms - self._last_recheck_ms >= _RECHECK_INTERVAL_MS:
+            self._last_recheck_ms = now_ms
             self.candidates.update(dict.fromkeys(self.partitions))
 
 

@@ -115,7 +115,7 @@ class SharePartition:
         for first, _, delivery in in_flight.ranges:
             if delivery.state is _AVAILABLE:
                 return first
-        return in_flight.end_offset if self._room(config) > 0 else None
+        return in_flight.end_offset if self._window_capacity(config) > 0 else None
 
     def acquire(
         self, demand: Demand, batches: Batches, config: DeliveryConfig, now_ms: int
@@ -145,13 +145,13 @@ class SharePartition:
             # strict.
             begun = None if demand.is_record_limit else offsets or None
         else:
-            first, wanted = in_flight.end_offset, min(wanted, self._room(config))
+            first, wanted = in_flight.end_offset, min(wanted, self._window_capacity(config))
             if wanted > 0 and (last := self._admit(wanted, demand, batches)) >= first:
                 self._lock_available(first, last, batches, lock)
         in_flight.advance()
         return acquired
 
-    def _room(self, config: DeliveryConfig) -> int:
+    def _window_capacity(self, config: DeliveryConfig) -> int:
         """Return the remaining capacity of the in-flight window. Finished records also count."""
         in_flight = self.in_flight
         return config.partition_max_record_locks - (in_flight.end_offset - in_flight.start_offset)

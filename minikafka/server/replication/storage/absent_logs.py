@@ -44,13 +44,13 @@ class AbsentLogs:
         self._online = online
         self._log_dirs_count = log_dirs_count
         # Maps each missing log to its assigned directory at the time it was found to be missing.
-        self._missed: dict[TopicPartition, UUID | None] = {}
+        self._missing: dict[TopicPartition, UUID | None] = {}
 
     def __contains__(self, key: TopicPartition) -> bool:
-        return key in self._missed
+        return key in self._missing
 
     def __iter__(self) -> Iterator[TopicPartition]:
-        return iter(list(self._missed))
+        return iter(list(self._missing))
 
     @property
     def is_complete(self) -> bool:
@@ -84,7 +84,7 @@ class AbsentLogs:
             else:
                 must_exist = not self.is_complete
             if must_exist:
-                self._missed[key] = assigned
+                self._missing[key] = assigned
         offline = [key for key in self if not self._may_be_copied(image, key)]
         if offline:
             _LOG.error(
@@ -99,12 +99,12 @@ class AbsentLogs:
     def may_create(self, key: TopicPartition, partition: PartitionImage) -> bool:
         """Return whether an empty log may replace a missing log. If so, stop tracking that log."""
         assigned = partition.directory_of(self._node_id)
-        is_given_up = assigned == UNASSIGNED != self._missed[key]
+        is_given_up = assigned == UNASSIGNED != self._missing[key]
         if is_given_up:
             _LOG.error("%s-%d restarts with an empty log; its earlier records are lost", *key)
         elif not self._is_led_elsewhere(partition) or self._is_electable(partition):
             return False
-        del self._missed[key]
+        del self._missing[key]
         return True
 
     def is_lost(self, key: TopicPartition, partition: PartitionImage) -> bool:
@@ -113,7 +113,7 @@ class AbsentLogs:
         The report lets the controller elect other replicas, and lets this broker replicate the log
         again.
         """
-        if key not in self._missed:
+        if key not in self._missing:
             return False
         assigned = partition.directory_of(self._node_id)
         if assigned in self._online():
@@ -128,11 +128,11 @@ class AbsentLogs:
     def miss(self, key: TopicPartition, image: MetadataImage) -> None:
         """Record a log as missing because its directory has failed."""
         partition = image.partition(*key)
-        self._missed[key] = None if partition is None else partition.directory_of(self._node_id)
+        self._missing[key] = None if partition is None else partition.directory_of(self._node_id)
 
     def forget(self, key: TopicPartition) -> None:
         """Stop tracking a replica that is no longer assigned to this broker."""
-        self._missed.pop(key, None)
+        self._missing.pop(key, None)
 
     def _may_be_copied(self, image: MetadataImage, key: TopicPartition) -> bool:
         partition = image.partition(*key)

@@ -21,7 +21,7 @@ from minikafka.protocol.errors import KafkaError
 from minikafka.records.errors import CorruptRecordError
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.future_log import (
-    COPIED_AT_ONCE_BYTES,
+    COPY_STEP_BYTES,
     copy_next_batches,
     create_future_log,
     replace_log,
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 _LOG = logging.getLogger("minikafka.replicas")
 
-_LITTLE_BYTES = 1 << 20
+_FINAL_COPY_BYTES = 1 << 20
 """The amount of data that may be copied and flushed while the event loop is blocked."""
 
 
@@ -221,15 +221,15 @@ class ReplicaAlterLogDirsManager:
         The threshold doubles after each round, so that a log with a high write rate is also moved
         eventually.
         """
-        little_bytes = _LITTLE_BYTES
+        threshold_bytes = _FINAL_COPY_BYTES
         while True:
             copied_bytes = await self._copy_to_the_end(future)
             await future.log.flush()
             source = future.partition.log
             is_intact = source.segments.truncation_count == future.truncation_count
-            if copied_bytes <= little_bytes and is_intact:
+            if copied_bytes <= threshold_bytes and is_intact:
                 return
-            little_bytes *= 2
+            threshold_bytes *= 2
 
     async def _copy_to_the_end(self, future: FutureReplica) -> int:
         """Copy until the future log has nearly caught up, and return the number of bytes copied."""
@@ -239,7 +239,7 @@ class ReplicaAlterLogDirsManager:
             now_ms = loop_time_ms()
             self._quota.record(step_bytes, now_ms)
             await asyncio.sleep(self._quota.throttle_time_ms(now_ms) / 1000)
-            if step_bytes < COPIED_AT_ONCE_BYTES // 2:
+            if step_bytes < COPY_STEP_BYTES // 2:
                 break
         return copied_bytes
 

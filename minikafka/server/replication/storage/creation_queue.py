@@ -12,7 +12,7 @@ from collections.abc import Callable
 from minikafka.protocol.types import TopicPartition
 from minikafka.runtime.clock import WallClock
 
-LOGS_AT_ONCE = 8
+IMMEDIATE_LOG_COUNT = 8
 """The number of logs that a small metadata change creates immediately, even on a slow disk."""
 LOGS_PER_TURN = 64
 MIN_TURN_MS = 1
@@ -33,7 +33,7 @@ class LogCreationQueue:
         iteration.
         """
         if len(self.waiting) <= LOGS_PER_TURN:
-            self._create_some(LOGS_AT_ONCE, MAX_TURN_MS)
+            self._create_some(IMMEDIATE_LOG_COUNT, MAX_TURN_MS)
         self._schedule(0)
 
     def _schedule(self, last_pause_ms: int) -> None:

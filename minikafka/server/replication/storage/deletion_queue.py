@@ -13,7 +13,7 @@ from minikafka.server.log.directory import LogDirectory
 from minikafka.server.replication.storage.log_manager import LogManager
 from minikafka.server.settings.topic import TopicSettings
 
-LOGS_AT_ONCE = 64
+IMMEDIATE_LOG_COUNT = 64
 """The number of logs that a metadata change deletes immediately, even on a slow disk."""
 
 
@@ -30,7 +30,7 @@ class LogDeletionQueue:
 
     def run(self) -> None:
         """Delete the first few queued logs now, and the rest in the background."""
-        for key in list(islice(reversed(self.waiting), LOGS_AT_ONCE)):
+        for key in list(islice(reversed(self.waiting), IMMEDIATE_LOG_COUNT)):
             self.finish(key)
         if self.waiting and not self._is_running:
             self._is_running = True

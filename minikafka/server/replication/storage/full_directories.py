@@ -17,21 +17,23 @@ from minikafka.server.log.directory import LogDirectory
 logger = logging.getLogger("minikafka.replicas")
 
 CHECK_INTERVAL_S = 1.0
-ROOM_BYTES = 64 << 10
+MIN_FREE_BYTES = 64 << 10
 """A file system with less free space than this is considered full."""
 
 
 class FullDirectories:
     """Checks the full log directories for free space once per second.
 
-    `on_room` is called when a directory has space again. `on_failure` is called if a directory's
-    free space cannot be read.
+    `on_space_available` is called when a directory has space again. `on_failure` is called if a
+    directory's free space cannot be read.
     """
 
     def __init__(
-        self, on_room: Callable[[], None], on_failure: Callable[[LogDirectory, OSError], None]
+        self,
+        on_space_available: Callable[[], None],
+        on_failure: Callable[[LogDirectory, OSError], None],
     ) -> None:
-        self._on_room = on_room
+        self._on_space_available = on_space_available
         self._on_failure = on_failure
         self._full: list[LogDirectory] = []
         self._timer: asyncio.TimerHandle | None = None
@@ -63,10 +65,10 @@ class FullDirectories:
                 self._full.remove(directory)
                 self._on_failure(directory, error)
                 continue
-            if free_bytes >= ROOM_BYTES and has_free_descriptor():
+            if free_bytes >= MIN_FREE_BYTES and has_free_descriptor():
                 self._full.remove(directory)
                 logger.info("log directory %s is writable again", directory.path)
-                self._on_room()
+                self._on_space_available()
         self._check_later()
 
     def close(self) -> None:
