@@ -79,7 +79,7 @@ def parse_record(text: bytes) -> Line:
         raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
     found = json.loads(text.decode("utf-8-sig", "surrogateescape"))
     if not isinstance(found, dict):
-        raise ValueError("not a JSON object")
+        raise ValueError("the line is not a JSON object")
     if "payload" in found:
         return _kcat_record(found)
     return _record(found)

@@ -15,7 +15,7 @@ FROM_BYTES = 8 << 20
 _FRACTION = 8
 _MAX_BYTES = 16 << 20
 _MIN_FREE_RATIO = 64
-"""Space is preallocated only if the free disk space is at least this multiple of the amount.
+"""The minimum ratio of free disk space to the size of a preallocation.
 
 This keeps unused preallocations from filling the disk.
 """

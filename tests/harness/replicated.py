@@ -1,9 +1,10 @@
-"""Brokers that replicate, in a simulation: their logs, fetchers and listeners are those of
-production; metadata are committed by hand, and the controller is a small one that says what it did.
+"""Simulated brokers for replication tests, with the production logs, fetchers and listeners.
 
-    async def story(world: World) -> None: ...
+The test commits metadata records directly. A minimal controller handles AlterPartition requests and
+records its decisions.
 
-    tell(story, seed=7)
+    async def scenario(world: World) -> None: ...
+    run_scenario(scenario, seed=7)
 """
 
 import asyncio
@@ -77,22 +78,22 @@ METADATA_DELAY_S = 0.005
 TOPIC = "orders"
 
 
-def tell(story: Any, seed: int, **settings: str) -> None:
-    """Run one story of three brokers; nothing may fail unheard."""
+def run_scenario(scenario: Any, seed: int, **settings: str) -> None:
+    """Run a scenario on three simulated brokers, and check that no background task failed."""
     with simulation(seed, limit_s=300) as loop:
         world = World(loop, [1, 2, 3], replica_lag_time_max_ms="3000", **settings)
-        loop.run_until_complete(story(world))
+        loop.run_until_complete(scenario(world))
         assert world.failures == []
         assert loop.errors == []
 
 
 class Node:
-    """One broker's machine. `replicas` and `image` are those of its present life."""
+    """The simulated machine of one broker. `replicas` and `image` are replaced at each start."""
 
     def __init__(self, world: "World", node_id: int, settings: dict[str, str]) -> None:
         self.world = world
         self.node_id = node_id
-        # How long after its commit this broker hears of a record.
+        # This is the delay between a metadata commit and this broker applying it.
         self.metadata_delay_s = METADATA_DELAY_S
         self.machine = world.loop.machine(f"b{node_id}")
         self.disk = SimDisk(f"disk {node_id}")
@@ -123,7 +124,7 @@ class Node:
         self._ready: asyncio.Future[None]
 
     async def start(self, *, fenced: bool = False) -> None:
-        """Start a life on what the disk holds, registered and unfenced or not."""
+        """Start the broker from its current disk contents and register it, optionally as fenced."""
         self.fenced = fenced
         self.image = MetadataImage()
         self.is_up = True
@@ -139,7 +140,7 @@ class Node:
         return self.replicas.partition(topic, index)
 
     def values(self, index: int = 0, *, committed: bool = False, topic: str = TOPIC) -> list[bytes]:
-        """What its log holds, or what of it is committed as far as it knows."""
+        """Return the record values in this broker's log, or only the committed ones."""
         partition = self.partition(index, topic)
         log: Any = partition.log
         found: list[bytes] = []
@@ -220,7 +221,7 @@ class Node:
         await loop.create_future()
 
     def apply(self, records: list[Any]) -> None:
-        """Take committed records into the image, and tell the replicas."""
+        """Apply committed metadata records to the image and publish them to the replica manager."""
         delta = MetadataDelta()
         for record in records:
             delta.track(self.image, record)
@@ -234,7 +235,7 @@ class Node:
 
 
 class Gateway:
-    """A broker's way to the controller of the world, which takes a while."""
+    """A broker's connection to the simulated controller, which adds a delay in each direction."""
 
     def __init__(self, world: "World", node: Node) -> None:
         self._world = world
@@ -251,16 +252,16 @@ class Gateway:
 
 
 class World:
-    """`story` is what the controller was asked and what it decided, line by line."""
+    """The simulated cluster. `controller_log` lists the decisions of the controller."""
 
     def __init__(self, loop: SimLoop, node_ids: list[int], **settings: str) -> None:
         self.loop = loop
         self.records: list[Any] = []
         self.image = MetadataImage()
         self.failures: list[BaseException] = []
-        self.story: list[str] = []
+        self.controller_log: list[str] = []
         self.controller_delay_s = 0.01
-        # Answers that the controller gives instead of its own, one after the other.
+        # The controller returns these errors in order before it resumes deciding normally.
         self.refusals: list[ErrorCode | KafkaError] = []
         values = {name.replace("_", "."): value for name, value in settings.items()}
         self.nodes = {node_id: Node(self, node_id, values) for node_id in node_ids}
@@ -272,7 +273,7 @@ class World:
     # -- metadata -----------------------------------------------------------------------------
 
     def commit(self, *records: Any) -> None:
-        """Commit at once; every broker hears of it a moment later."""
+        """Commit metadata records. Each running broker applies them after its metadata delay."""
         for record in records:
             replay_record(self.image, record)
             self.image.offset += 1
@@ -281,14 +282,14 @@ class World:
             if node.is_up:
                 life = node.machine.process
                 heard_s = self.loop.now + node.metadata_delay_s
-                self.loop.at(heard_s, self._tell, node, life, records)
+                self.loop.at(heard_s, self._deliver, node, life, records)
 
-    def _tell(self, node: Node, life: Any, records: Any) -> None:
+    def _deliver(self, node: Node, life: Any, records: Any) -> None:
         if not life.dead:
-            self.loop.post(life, self._tell_inside, node, list(records))
+            self.loop.post(life, self._apply_on_node, node, list(records))
 
     @staticmethod
-    def _tell_inside(node: Node, records: list[Any]) -> None:
+    def _apply_on_node(node: Node, records: list[Any]) -> None:
         node.apply(records)
 
     def register(self, node: Node) -> int:
@@ -315,7 +316,7 @@ class World:
         )
 
     def configure(self, kind: int, name: str, **configs: str) -> None:
-        """Set configs of a topic (kind 2) or of a broker (4)."""
+        """Set configs of a topic (`kind` 2) or a broker (`kind` 4)."""
         self.commit(
             *(
                 ConfigRecord(
@@ -361,7 +362,7 @@ class World:
     def alter_partition(self, request: AlterPartitionRequest) -> AlterPartitionResponse:
         if self.refusals and isinstance(self.refusals[0], KafkaError):
             error = self.refusals.pop(0)
-            self.story.append(f"refused as a whole: {error}")
+            self.controller_log.append(f"refused as a whole: {error}")
             assert isinstance(error, KafkaError)
             raise error
         topics = [
@@ -383,17 +384,17 @@ class World:
         partition = topic.partitions[wanted.partition_index]
         isr = [member.broker_id for member in wanted.new_isr_with_epochs]
         line = f"{topic.name}-{wanted.partition_index}: {leader} proposes {isr}"
-        code = self._judge(leader, partition, wanted)
+        code = self._validate_change(leader, partition, wanted)
         if self.refusals:
             refusal = self.refusals.pop(0)
             assert isinstance(refusal, ErrorCode)
             code = refusal
         if code != ErrorCode.NONE:
-            self.story.append(f"{line}: {code.name}")
+            self.controller_log.append(f"{line}: {code.name}")
             return AlterPartitionResponsePartitionData(
                 partition_index=wanted.partition_index, error_code=int(code)
             )
-        self.story.append(line)
+        self.controller_log.append(line)
         self.change(wanted.partition_index, topic.name, isr=isr)
         partition = topic.partitions[wanted.partition_index]
         return AlterPartitionResponsePartitionData(
@@ -404,7 +405,7 @@ class World:
             partition_epoch=partition.partition_epoch,
         )
 
-    def _judge(self, leader: int, partition: Any, wanted: Any) -> ErrorCode:
+    def _validate_change(self, leader: int, partition: Any, wanted: Any) -> ErrorCode:
         if (leader, wanted.leader_epoch) != (partition.leader, partition.leader_epoch):
             return ErrorCode.FENCED_LEADER_EPOCH
         if wanted.partition_epoch != partition.partition_epoch:
@@ -418,7 +419,7 @@ class World:
     # -- clients ------------------------------------------------------------------------------
 
     async def on(self, machine: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Run something on a machine without a broker."""
+        """Run `work` on a simulated machine that has no broker."""
         return await self.loop.machine(machine).start(work)
 
     async def produce(
@@ -430,7 +431,10 @@ class World:
         index: int = 0,
         producer: tuple[int, int, int] = (-1, -1, -1),
     ) -> tuple[ErrorCode, int]:
-        """Produce one batch; its error and base offset. `producer`: id, epoch and sequence."""
+        """Produce one batch and return its error code and base offset.
+
+        `producer` is (producer id, epoch, sequence number).
+        """
         batch = build_batch(
             [(0, None, value, ()) for value in values],
             producer_id=producer[0],
@@ -452,7 +456,7 @@ class World:
         return ErrorCode(answer.error_code), answer.base_offset
 
     async def call(self, node_id: int, request: Message, kind: type[T], **limits: Any) -> T:
-        """One request on a connection of its own."""
+        """Send one request over a new connection and return the response."""
         channel: Channel = await open_channel(f"b{node_id}", PORT, client_id="test", timeout_s=10)
         try:
             answer: Any = await channel.call(request, kind, 60, **limits)
@@ -462,9 +466,9 @@ class World:
         return found
 
     async def until(self, condition: Callable[[], bool], within_s: float = 10) -> float:
-        """Wait for a condition; the virtual seconds that it took."""
+        """Wait until `condition` is true, and return the simulated seconds that it took."""
         began = self.loop.now
-        while not condition():  # virtual time costs nothing
-            assert self.loop.now - began < within_s, "it never came true"
+        while not condition():  # Polling is cheap in simulated time.
+            assert self.loop.now - began < within_s, "the condition was not met in time"
             await asyncio.sleep(0.001)
         return self.loop.now - began

@@ -1,7 +1,7 @@
-"""Bugs planted into the log: each takes something away that keeps a promise.
+"""Deliberate bugs in the log package, each of which removes one safety mechanism.
 
-A mutant patches one function of the log room while it is entered. They are bugs that somebody could
-write, not breakage: all of them pass a test without a crash or a damaged file.
+Each mutant is a context manager that patches one function. The bugs are realistic: they all pass
+any test that has no crash and no damaged file.
 """
 
 from collections.abc import Callable, Iterator
@@ -25,7 +25,7 @@ from minikafka.server.log.unflushed_files import UnflushedFiles
 Mutant = Callable[[], Any]
 
 
-def _instead(owner: Any, name: str, replacement: Any) -> Mutant:
+def _replace_with(owner: Any, name: str, replacement: Any) -> Mutant:
     return lambda: patch.object(owner, name, replacement)
 
 
@@ -46,7 +46,7 @@ async def _checkpoint_log_ends(checkpoints: Any) -> None:
 
 @contextmanager
 def _index_before_append() -> Iterator[None]:
-    """The index entry and the segment's size are noted before the write that may fail."""
+    """Add the index entry before the write, which may then fail."""
     original = LogAppender.append
 
     def append(self: Any, batch: memoryview, header: Any, leader_epoch: int, wall_ms: int) -> int:
@@ -69,8 +69,8 @@ def _nothing(*_: Any, **__: Any) -> None:
     return None
 
 
-class _FitsAnything(int):
-    """A checksum that is never wrong."""
+class _AlwaysEqual(int):
+    """A checksum that never compares as unequal."""
 
     def __ne__(self, other: object) -> bool:
         return False
@@ -78,47 +78,53 @@ class _FitsAnything(int):
     __hash__ = int.__hash__
 
 
-def _believing_find(
+def _find_without_index_check(
     file: Any, offset: int, position: int, end: int, expected_last_offset: int = -1
 ) -> tuple[int, int, int, int]:
     return find_batch(file, offset, position, end)
 
 
 CRASHES: dict[str, Mutant] = {
-    "fsync left out": _instead(UnflushedFiles, "_flush_once", _flush_nothing),
-    "names never made durable": _instead(UnflushedFiles, "_take_paths", _take_no_paths),
-    "no CRC check in recovery": _instead(
+    "fsync left out": _replace_with(UnflushedFiles, "_flush_once", _flush_nothing),
+    "names never made durable": _replace_with(UnflushedFiles, "_take_paths", _take_no_paths),
+    "no CRC check in recovery": _replace_with(
         minikafka.server.log.batches, "has_valid_crc", lambda batch: True
     ),
     "index entry before append": _index_before_append,
-    "epoch cache not truncated": _instead(LeaderEpochs, "truncate_from_end", _nothing),
-    "producer snapshot kept at a truncation": _instead(ProducerSnapshots, "delete_above", _nothing),
-    "recovery point before its fsync": _instead(
+    "epoch cache not truncated": _replace_with(LeaderEpochs, "truncate_from_end", _nothing),
+    "producer snapshot kept at a truncation": _replace_with(
+        ProducerSnapshots, "delete_above", _nothing
+    ),
+    "recovery point before its fsync": _replace_with(
         DirectoryCheckpoints, "write_recovery_points", _checkpoint_log_ends
     ),
-    "torn tail not cut": _instead(Segment, "truncate_file", _nothing),
-    "segments kept behind a cut": _instead(minikafka.server.log.recovery, "_drop_from", _nothing),
-    "deletion answered before its checkpoint": _instead(
+    "torn tail not cut": _replace_with(Segment, "truncate_file", _nothing),
+    "segments kept behind a cut": _replace_with(
+        minikafka.server.log.recovery, "_drop_from", _nothing
+    ),
+    "deletion answered before its checkpoint": _replace_with(
         DirectoryCheckpoints, "keep_log_starts", _lower_nothing
     ),
-    "truncation leaves the checkpoint above it": _instead(
+    "truncation leaves the checkpoint above it": _replace_with(
         DirectoryCheckpoints, "lower", _lower_nothing
     ),
 }
-"""What the crashes must find."""
+"""The mutants that the crash tests must detect."""
 
 FLIPS: dict[str, Mutant] = {
-    "snapshot without CRC": _instead(
-        minikafka.server.log.producers.snapshots, "crc32c", lambda data: _FitsAnything(0)
+    "snapshot without CRC": _replace_with(
+        minikafka.server.log.producers.snapshots, "crc32c", lambda data: _AlwaysEqual(0)
     ),
-    "index believed": _instead(minikafka.server.log.segment, "find_batch", _believing_find),
-    "preexisting batches believed": _instead(
+    "index believed": _replace_with(
+        minikafka.server.log.segment, "find_batch", _find_without_index_check
+    ),
+    "preexisting batches believed": _replace_with(
         minikafka.server.log.reading, "verify_preexisting", _nothing
     ),
-    "transaction index believed": _instead(
+    "transaction index believed": _replace_with(
         minikafka.server.log.reading,
         "verified_aborted_transactions",
         lambda segments, segment, snapshots: segment.transaction_index.entries(),
     ),
 }
-"""What the flipped bits must find."""
+"""The mutants that the bit flip tests must detect."""

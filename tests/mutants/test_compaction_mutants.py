@@ -1,7 +1,7 @@
-"""The test of the compaction tests: bugs planted one at a time, each of which they must find.
+"""Checks that the randomized compaction tests detect deliberately planted bugs.
 
-Every mutant is a change of one rule. The same random lives that pass with the real code are played
-with it until one fails.
+Each mutant breaks one compaction rule. The random scenarios that pass with the real code run
+against the mutant until one fails.
 """
 
 import asyncio
@@ -25,21 +25,21 @@ from minikafka.server.log.segment import Segment
 from minikafka.server.log.segments import LogSegments
 
 Patch = pytest.MonkeyPatch
-STORIES_MAX = 400
+RUNS_MAX = 400
 
 
-def a_marker_goes_at_once(patch: Patch) -> None:
+def marker_is_removed_immediately(patch: Patch) -> None:
     patch.setattr(Compaction, "_keep_marker", lambda *_, **__: None)
 
 
-def a_marker_goes_while_its_data_is_there(patch: Patch) -> None:
+def marker_is_removed_while_its_data_remains(patch: Patch) -> None:
     def is_needless(*_: Any) -> bool:
         return True
 
     patch.setattr(CleanedTransactionMetadata, "on_control_batch_read", is_needless)
 
 
-def a_tombstone_goes_at_once(patch: Patch) -> None:
+def tombstone_is_removed_immediately(patch: Patch) -> None:
     keep = RecordFilter.keep
 
     def without(self: RecordFilter, *given: Any, **_: bool) -> None:
@@ -48,7 +48,7 @@ def a_tombstone_goes_at_once(patch: Patch) -> None:
     patch.setattr(RecordFilter, "keep", without)
 
 
-def the_horizon_is_now(patch: Patch) -> None:
+def delete_horizon_is_too_early(patch: Patch) -> None:
     encode = compaction_batches.replace_records
 
     def at_once(*given: Any) -> bytes:
@@ -58,17 +58,17 @@ def the_horizon_is_now(patch: Patch) -> None:
     patch.setattr(compaction_batches, "replace_records", at_once)
 
 
-def the_map_is_one_too_high(patch: Patch) -> None:
+def offset_map_is_one_too_high(patch: Patch) -> None:
     latest = OffsetMap.latest
     patch.setattr(OffsetMap, "latest", lambda self, key: latest(self, key) + 1)
 
 
-def the_map_is_one_too_low(patch: Patch) -> None:
+def offset_map_is_one_too_low(patch: Patch) -> None:
     latest = OffsetMap.latest
     patch.setattr(OffsetMap, "latest", lambda self, key: latest(self, key) - 1)
 
 
-def a_full_map_counts_as_whole(patch: Patch) -> None:
+def full_offset_map_is_treated_as_complete(patch: Patch) -> None:
     note = Compaction.build_offset_map
 
     def to_the_end(self: Compaction) -> Any:
@@ -78,7 +78,7 @@ def a_full_map_counts_as_whole(patch: Patch) -> None:
     patch.setattr(Compaction, "build_offset_map", to_the_end)
 
 
-def aborted_records_stay(patch: Patch) -> None:
+def aborted_records_are_retained(patch: Patch) -> None:
     on_batch_read = CleanedTransactionMetadata.on_batch_read
 
     def committed(self: CleanedTransactionMetadata, header: BatchHeader) -> bool:
@@ -88,12 +88,12 @@ def aborted_records_stay(patch: Patch) -> None:
     patch.setattr(CleanedTransactionMetadata, "on_batch_read", committed)
 
 
-def aborted_records_supersede(patch: Patch) -> None:
+def aborted_records_supersede_committed_ones(patch: Patch) -> None:
     note = Compaction.build_offset_map
 
     def blindly(self: Compaction) -> Any:
         with pytest.MonkeyPatch.context() as within:
-            aborted_records_stay(within)
+            aborted_records_are_retained(within)
             return iter(list(note(self)))
 
     patch.setattr(Compaction, "build_offset_map", blindly)
@@ -109,7 +109,7 @@ def transactions_end_with_their_segment(patch: Patch) -> None:
     patch.setattr(Compaction, "rewrite", forgetful)
 
 
-def a_producer_is_forgotten(patch: Patch) -> None:
+def last_batch_of_producer_is_removed(patch: Patch) -> None:
     patch.setattr(Compaction, "_is_last_of_producer", lambda *_: False)
 
 
@@ -127,15 +127,15 @@ def the_timestamps_are_not_rewritten(patch: Patch) -> None:
     patch.setattr(compaction_batches, "restamp", lambda data, run, *_: data[slice(*run)])
 
 
-def the_swap_is_not_flushed(patch: Patch) -> None:
+def new_segment_is_not_flushed(patch: Patch) -> None:
     async def nothing(*_: Any) -> None:
-        """The fsync left out."""
+        """Skip the fsync."""
 
     patch.setattr(Segment, "flush", nothing)
 
 
-def _renamed_at_once(segments: LogSegments, cleaned: Segment) -> Segment:
-    """`.cleaned` becomes `.log` without the step between."""
+def _rename_without_swap(segments: LogSegments, cleaned: Segment) -> Segment:
+    """Rename `.cleaned` to `.log` without the `.swap` step."""
     segment = Segment(
         segments._disk,
         segments._directory,
@@ -149,23 +149,23 @@ def _renamed_at_once(segments: LogSegments, cleaned: Segment) -> Segment:
     return segment
 
 
-def the_old_goes_before_the_new_is_there(patch: Patch) -> None:
+def old_segments_are_deleted_before_the_rename(patch: Patch) -> None:
     def wrong_order(self: LogSegments, old: Sequence[Segment], cleaned: Segment) -> Segment:
         at = self.all.index(old[0])
         self._delete(old)
-        segment = _renamed_at_once(self, cleaned)
+        segment = _rename_without_swap(self, cleaned)
         self._use([*self.all[:at], segment, *self.all[at + len(old) :]])
         return segment
 
     patch.setattr(LogSegments, "replace", wrong_order)
 
 
-def the_swap_name_is_left_out(patch: Patch) -> None:
-    """`.cleaned` becomes `.log` directly, before the old segments are gone."""
+def swap_suffix_is_skipped(patch: Patch) -> None:
+    """Rename `.cleaned` directly to `.log` before the old segments are deleted."""
 
     def direct(self: LogSegments, old: Sequence[Segment], cleaned: Segment) -> Segment:
         at = self.all.index(old[0])
-        segment = _renamed_at_once(self, cleaned)
+        segment = _rename_without_swap(self, cleaned)
         self._delete([one for one in old if one.base_offset != segment.base_offset])
         self._use([*self.all[:at], segment, *self.all[at + len(old) :]])
         return segment
@@ -174,36 +174,36 @@ def the_swap_name_is_left_out(patch: Patch) -> None:
 
 
 MUTANTS: tuple[Callable[[Patch], None], ...] = (
-    a_marker_goes_at_once,
-    a_marker_goes_while_its_data_is_there,
-    a_tombstone_goes_at_once,
-    the_horizon_is_now,
-    the_map_is_one_too_high,
-    the_map_is_one_too_low,
-    a_full_map_counts_as_whole,
-    aborted_records_stay,
-    aborted_records_supersede,
+    marker_is_removed_immediately,
+    marker_is_removed_while_its_data_remains,
+    tombstone_is_removed_immediately,
+    delete_horizon_is_too_early,
+    offset_map_is_one_too_high,
+    offset_map_is_one_too_low,
+    full_offset_map_is_treated_as_complete,
+    aborted_records_are_retained,
+    aborted_records_supersede_committed_ones,
     transactions_end_with_their_segment,
-    a_producer_is_forgotten,
+    last_batch_of_producer_is_removed,
     the_last_offset_shrinks,
     the_timestamps_are_not_rewritten,
-    the_swap_is_not_flushed,
-    the_old_goes_before_the_new_is_there,
-    the_swap_name_is_left_out,
+    new_segment_is_not_flushed,
+    old_segments_are_deleted_before_the_rename,
+    swap_suffix_is_skipped,
 )
 
 
-FIRST_STORIES: dict[object, int] = {
-    the_swap_name_is_left_out: 110,
+FIRST_SEEDS: dict[object, int] = {
+    swap_suffix_is_skipped: 110,
     transactions_end_with_their_segment: 94,
 }
-"""Where the search begins, because that story found the bug last time."""
+"""The first seed to try for each mutant, which is a seed that is known to detect it."""
 
 
-def stories_until_one_fails(first: int) -> int | None:
-    """How many random lives it took; None if all of them passed."""
+def runs_until_failure(first: int) -> int | None:
+    """Return the number of random scenarios run until one failed, or None if all passed."""
     with asyncio.Runner() as runner:
-        for number in range(STORIES_MAX):
+        for number in range(RUNS_MAX):
             try:
                 runner.run(story(Random(first + number)))
             except (AssertionError, CorruptLogError):
@@ -215,4 +215,4 @@ def stories_until_one_fails(first: int) -> int | None:
 def test_a_planted_bug_is_found(mutant: Callable[[Patch], None], monkeypatch: Patch) -> None:
     monkeypatch.setattr(logging.getLogger("minikafka.log"), "disabled", True)
     mutant(monkeypatch)
-    assert stories_until_one_fails(FIRST_STORIES.get(mutant, 0)) is not None, "no test has noticed"
+    assert runs_until_failure(FIRST_SEEDS.get(mutant, 0)) is not None, "no test has noticed"

@@ -1,4 +1,4 @@
-"""The test of the tests: bugs planted into the log are found by its crashes and flipped bits."""
+"""Checks that the log's crash tests and bit flip tests detect deliberately planted bugs."""
 
 import pytest
 from long_runs.crashes.scenarios import scenario
@@ -16,11 +16,11 @@ _SEEDS = {
     "deletion answered before its checkpoint": 10,
     "truncation leaves the checkpoint above it": 6,
 }
-"""Where the search begins: scenarios in which what the bug needs comes about soon."""
+"""The first seed to try for each mutant, chosen so that the bug is triggered quickly."""
 
 
 @pytest.mark.parametrize("name", CRASHES)
-async def test_a_planted_bug_is_found_by_the_crashes(name: str) -> None:
+async def test_planted_bug_is_found_by_crash_tests(name: str) -> None:
     first = _SEEDS.get(name, 1)
     with CRASHES[name](), pytest.raises(Broken):
         await _crash_all(range(first, first + 12))

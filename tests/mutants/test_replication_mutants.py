@@ -1,6 +1,6 @@
-"""Plants bugs into replication and expects the stories of `scenarios/replication` to find each.
+"""Checks that the scenarios in `scenarios/replication` detect planted replication bugs.
 
-That the stories end well without a bug is what `test_replication_stories` shows.
+`test_replication_scenarios` checks that the same scenarios pass without the bugs.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from harness.replicated import tell
-from scenarios.replication import isr_stories
-from scenarios.replication import replication_stories as stories
+from harness.replicated import run_scenario
+from scenarios.replication import isr_scenarios
+from scenarios.replication import replication_scenarios as scenarios
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.log.directory import LogDirectory
@@ -31,11 +31,11 @@ from minikafka.server.replication.purgatory import Purgatory
 from minikafka.sim.errors import SimulationError
 
 
-def count_everybody(self: Partition) -> None:
+def count_all_followers(self: Partition) -> None:
     self._counted = tuple(self.followers.values())
 
 
-def keep_the_removed(self: Partition, now_ms: int) -> None:
+def keep_removed_replicas(self: Partition, now_ms: int) -> None:
     for replica_id in self.replicas:
         if replica_id != self.node_id:
             self.followers.setdefault(replica_id, Follower(replica_id, now_ms))
@@ -46,16 +46,16 @@ def count_only_the_committed_isr(self: Partition) -> None:
     self._counted = tuple(f for f in self.followers.values() if f.replica_id in self.isr)
 
 
-def count_the_proposal_at_once(self: Partition) -> None:
+def count_only_the_proposed_isr(self: Partition) -> None:
     members = self.isr if self.pending_isr is None else self.pending_isr
     self._counted = tuple(f for f in self.followers.values() if f.replica_id in members)
 
 
-def acknowledge_what_is_appended(self: Partition, end_offset: int, acks: int) -> bool:
+def acknowledge_without_waiting(self: Partition, end_offset: int, acks: int) -> bool:
     return True
 
 
-def count_half(self: Partition) -> bool:
+def commit_on_a_majority(self: Partition) -> bool:
     ends = sorted([self.log.log_end_offset, *(f.log_end_offset for f in self._counted)])
     moved = ends[len(ends) // 2] > self.high_watermark
     self.high_watermark = max(self.high_watermark, ends[len(ends) // 2])
@@ -69,7 +69,7 @@ def commit_below_the_minimum(self: Partition) -> bool:
     return self.is_leader and moved
 
 
-def believe_the_leaders_high_watermark(self: Partition, leader_high_watermark: int) -> bool:
+def adopt_high_watermark_beyond_log_end(self: Partition, leader_high_watermark: int) -> bool:
     self.high_watermark = leader_high_watermark
     return True
 
@@ -82,15 +82,15 @@ def never_diverge(self: Partition, fetch_offset: int, last_fetched_epoch: int) -
     return None
 
 
-async def never_cut(*_: Any) -> None:
+async def never_truncate(*_: Any) -> None:
     return None
 
 
-async def note_no_gaps(context: Any, partition: Any) -> None:
+async def allow_gaps_without_checkpoint(context: Any, partition: Any) -> None:
     partition.log.may_have_gaps = True
 
 
-def admit_anybody(self: FollowerFetches, *_: Any) -> None:
+def skip_replica_check(self: FollowerFetches, *_: Any) -> None:
     return None
 
 
@@ -98,11 +98,11 @@ def everybody_is_eligible(self: IsrManager, broker_id: int, broker_epoch: int) -
     return True
 
 
-def always_keep_up(self: Follower, *_: Any) -> bool:
+def always_caught_up(self: Follower, *_: Any) -> bool:
     return True
 
 
-def lag_by_the_clock(self: Follower, end_offset: int, now_ms: int, lag_max_ms: int) -> bool:
+def measure_lag_only_by_time(self: Follower, end_offset: int, now_ms: int, lag_max_ms: int) -> bool:
     return now_ms - self.last_caught_up_ms <= lag_max_ms
 
 
@@ -112,7 +112,7 @@ def caught_up_only_at_the_end(self: Follower, offset: int, end_offset: int, now_
     self.end_offset = offset
 
 
-def take_in_whoever_fetches(partition: Partition) -> frozenset[int]:
+def add_every_follower_to_the_isr(partition: Partition) -> frozenset[int]:
     return frozenset(partition.followers) - partition.isr
 
 
@@ -120,148 +120,188 @@ def every_error_is_final(code: ErrorCode) -> isr.Outcome:
     return isr.Outcome.DECIDED if code == ErrorCode.NONE else isr.Outcome.OUTDATED
 
 
-def fetch_on_unflushed(self: ReplicaFetcher, fetch_state: PartitionFetchState) -> None:
+def fetch_without_flushing(self: ReplicaFetcher, fetch_state: PartitionFetchState) -> None:
     self._session.add(fetch_state)
 
 
-def forget_the_producers(self: ProducerStates, *_: Any) -> None:
+def skip_producer_state_updates(self: ProducerStates, *_: Any) -> None:
     return None
 
 
-def tell_only_consumers(self: Purgatory, partition: Partition) -> None:
+def wake_only_consumers(self: Purgatory, partition: Partition) -> None:
     self.committed(partition)
 
 
-def tell_nobody_of_brokers(self: IsrManager, *_: Any) -> None:
+def ignore_broker_changes(self: IsrManager, *_: Any) -> None:
     return None
 
 
-def name_nothing_that_changed(self: FetchSessionHandler, fetch_state: PartitionFetchState) -> None:
+def omit_changed_partitions(self: FetchSessionHandler, fetch_state: PartitionFetchState) -> None:
     if fetch_state.key not in self.partitions:
         self.partitions[fetch_state.key] = self._changed[fetch_state.key] = fetch_state
 
 
-def mark_nothing(self: FetchSession, entry: Any) -> None:
+def never_mark_dirty(self: FetchSession, entry: Any) -> None:
     return None
 
 
-Story = Callable[[Any], Any]
-MUTANTS: list[tuple[Any, str, Any, Story]] = [
+Scenario = Callable[[Any], Any]
+MUTANTS: list[tuple[Any, str, Any, Scenario]] = [
     (
         Partition,
         "_update_followers",
-        keep_the_removed,
-        isr_stories.a_removed_replica_counts_no_more,
+        keep_removed_replicas,
+        isr_scenarios.removed_replica_no_longer_holds_back_commits,
     ),
     (
         Partition,
         "count_followers",
-        count_everybody,
-        isr_stories.below_the_minimum_nothing_is_written,
+        count_all_followers,
+        isr_scenarios.nothing_is_committed_below_min_isr,
     ),
     (
         Partition,
         "count_followers",
         count_only_the_committed_isr,
-        isr_stories.what_is_proposed_counts_until_it_is_decided,
+        isr_scenarios.follower_proposed_for_the_isr_holds_back_commits,
     ),
     (
         Partition,
         "count_followers",
-        count_the_proposal_at_once,
-        isr_stories.who_is_proposed_to_leave_counts_until_it_is_decided,
+        count_only_the_proposed_isr,
+        isr_scenarios.follower_proposed_for_removal_still_holds_back_commits,
     ),
     (
         Partition,
         "is_acknowledged",
-        acknowledge_what_is_appended,
-        stories.a_produce_waits_for_the_slowest_in_the_isr,
+        acknowledge_without_waiting,
+        scenarios.a_produce_waits_for_the_slowest_in_the_isr,
     ),
     (
         Partition,
         "advance_high_watermark",
-        count_half,
-        stories.a_produce_waits_for_the_slowest_in_the_isr,
+        commit_on_a_majority,
+        scenarios.a_produce_waits_for_the_slowest_in_the_isr,
     ),
     (
         Partition,
         "advance_high_watermark",
         commit_below_the_minimum,
-        isr_stories.below_the_minimum_nothing_is_written,
+        isr_scenarios.nothing_is_committed_below_min_isr,
     ),
     (
         Partition,
         "follow_high_watermark",
-        believe_the_leaders_high_watermark,
-        stories.high_watermarks_never_pass_the_own_end,
+        adopt_high_watermark_beyond_log_end,
+        scenarios.follower_high_watermark_never_exceeds_its_log_end,
     ),
-    (Partition, "check_epoch", check_no_epoch, stories.consumers_may_read_from_followers),
-    (reading, "diverging_epoch", never_diverge, stories.the_old_leader_cuts_what_only_it_had),
-    (LogDirectory, "truncate_log", never_cut, stories.the_old_leader_cuts_what_only_it_had),
+    (Partition, "check_epoch", check_no_epoch, scenarios.consumers_may_read_from_followers),
+    (
+        reading,
+        "diverging_epoch",
+        never_diverge,
+        scenarios.former_leader_truncates_unreplicated_records,
+    ),
+    (
+        LogDirectory,
+        "truncate_log",
+        never_truncate,
+        scenarios.former_leader_truncates_unreplicated_records,
+    ),
     (
         truncation,
         "truncate_fully_and_start_at",
-        never_cut,
-        stories.a_follower_behind_the_log_start_begins_anew,
+        never_truncate,
+        scenarios.follower_behind_the_log_start_restarts_its_log,
     ),
     (
         fetcher,
         "allow_gaps",
-        note_no_gaps,
-        stories.what_compaction_left_out_is_no_damage,
+        allow_gaps_without_checkpoint,
+        scenarios.compaction_gaps_survive_follower_recovery,
     ),
     (
         FollowerFetches,
         "check_replica",
-        admit_anybody,
-        isr_stories.an_old_incarnation_is_not_counted,
+        skip_replica_check,
+        isr_scenarios.fetch_with_stale_broker_epoch_is_rejected,
     ),
-    (IsrManager, "is_eligible", everybody_is_eligible, isr_stories.the_fenced_do_not_join),
-    (IsrManager, "publish", tell_nobody_of_brokers, isr_stories.the_fenced_do_not_join),
-    (Follower, "is_caught_up", always_keep_up, isr_stories.who_lags_leaves_and_comes_back),
-    (Follower, "is_caught_up", lag_by_the_clock, isr_stories.who_has_everything_never_lags),
+    (
+        IsrManager,
+        "is_eligible",
+        everybody_is_eligible,
+        isr_scenarios.fenced_broker_does_not_join_the_isr,
+    ),
+    (
+        IsrManager,
+        "publish",
+        ignore_broker_changes,
+        isr_scenarios.fenced_broker_does_not_join_the_isr,
+    ),
+    (
+        Follower,
+        "is_caught_up",
+        always_caught_up,
+        isr_scenarios.lagging_follower_leaves_and_rejoins_the_isr,
+    ),
+    (
+        Follower,
+        "is_caught_up",
+        measure_lag_only_by_time,
+        isr_scenarios.idle_follower_with_all_records_stays_in_the_isr,
+    ),
     (
         Follower,
         "update_fetch_state",
         caught_up_only_at_the_end,
-        isr_stories.a_busy_follower_that_is_always_a_little_behind_stays,
+        isr_scenarios.slightly_lagging_follower_stays_in_the_isr,
     ),
-    (isr, "caught_up_replicas", take_in_whoever_fetches, isr_stories.the_fenced_do_not_join),
+    (
+        isr,
+        "caught_up_replicas",
+        add_every_follower_to_the_isr,
+        isr_scenarios.fenced_broker_does_not_join_the_isr,
+    ),
     (
         isr_manager,
         "outcome_of",
         every_error_is_final,
-        isr_stories.proposals_are_repeated_until_they_are_answered,
+        isr_scenarios.isr_change_is_retried_until_it_is_decided,
     ),
-    (ReplicaFetcher, "_fetch_next", fetch_on_unflushed, stories.flushed_means_on_every_disk),
+    (
+        ReplicaFetcher,
+        "_fetch_next",
+        fetch_without_flushing,
+        scenarios.acknowledged_records_are_flushed_on_every_replica,
+    ),
     (
         ProducerStates,
         "update",
-        forget_the_producers,
-        stories.duplicates_are_known_to_the_next_leader,
+        skip_producer_state_updates,
+        scenarios.new_leader_detects_duplicates,
     ),
     (
         Purgatory,
         "appended",
-        tell_only_consumers,
-        stories.followers_learn_of_data_at_once,
+        wake_only_consumers,
+        scenarios.append_wakes_waiting_follower_fetches,
     ),
     (
         FetchSessionHandler,
         "add",
-        name_nothing_that_changed,
-        stories.followers_learn_of_data_at_once,
+        omit_changed_partitions,
+        scenarios.append_wakes_waiting_follower_fetches,
     ),
-    (FetchSession, "changed", mark_nothing, stories.followers_learn_of_data_at_once),
+    (FetchSession, "changed", never_mark_dirty, scenarios.append_wakes_waiting_follower_fetches),
 ]
 
 
 @pytest.mark.parametrize(
-    ("target", "name", "bug", "story"), MUTANTS, ids=lambda value: getattr(value, "__name__", "")
+    ("target", "name", "bug", "scenario"), MUTANTS, ids=lambda value: getattr(value, "__name__", "")
 )
 def test_the_bug_is_found(
-    monkeypatch: pytest.MonkeyPatch, target: Any, name: str, bug: Any, story: Story
+    monkeypatch: pytest.MonkeyPatch, target: Any, name: str, bug: Any, scenario: Scenario
 ) -> None:
     monkeypatch.setattr(target, name, bug)
     with pytest.raises((AssertionError, SimulationError)):
-        tell(story, 0)
+        run_scenario(scenario, 0)

@@ -1,11 +1,11 @@
-"""How many batches a follower that catches up takes with each fetch (ADR 25)."""
+"""Tests how many batches a follower gets per fetch while it catches up (ADR 25)."""
 
 import asyncio
 
 import pytest
-from harness.replicated import TOPIC, tell
-from scenarios.replication.replication_stories import opened
-from scenarios.replication.throttle_stories import TOPIC_CONFIGS
+from harness.replicated import TOPIC, run_scenario
+from scenarios.replication.replication_scenarios import start_cluster
+from scenarios.replication.throttle_scenarios import TOPIC_CONFIGS
 
 ONE_BY_ONE = [1, 2, 3, 4, 5, 6]
 
@@ -23,8 +23,8 @@ ONE_BY_ONE = [1, 2, 3, 4, 5, 6]
     ],
 )
 def test_log_end_offsets_of_a_new_replica(size, settings, configs, expected):
-    async def story(world):
-        await opened(world, 1)
+    async def scenario(world):
+        await start_cluster(world, 1)
         world.configure(TOPIC_CONFIGS, TOPIC, **configs)
         await asyncio.sleep(1)
         for _ in range(6):
@@ -36,4 +36,4 @@ def test_log_end_offsets_of_a_new_replica(size, settings, configs, expected):
             ends |= {follower.log_end_offset for follower in leader.followers.values()}
         assert sorted(end for end in ends if end > 0) == expected
 
-    tell(story, 7, **settings)
+    run_scenario(scenario, 7, **settings)

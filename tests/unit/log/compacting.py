@@ -1,4 +1,4 @@
-"""Compaction for tests: keyed batches, passes, and what a log holds afterwards."""
+"""Helpers for compaction tests, which append keyed batches, run passes and read the result."""
 
 from collections.abc import Iterable
 
@@ -14,11 +14,11 @@ from minikafka.server.log.compaction.offset_map import ENTRY_BYTES, OffsetMap
 from minikafka.server.log.partition_log import PartitionLog
 
 Row = tuple[int, bytes | None, bytes | None]
-"""(offset, key, value)"""
+"""A record as (offset, key, value)."""
 
 
-class Unhurried:
-    """A pace that never makes the pass wait; `steps` counts what could have been pauses."""
+class NeverPausing:
+    """A `Pace` that never pauses. `steps` counts the points at which it could have paused."""
 
     def __init__(self) -> None:
         self.steps = 0
@@ -43,7 +43,7 @@ def put(
     append_time: int | None = None,
     roll: bool = True,
 ) -> int:
-    """Append one batch of (key, value) pairs; then a new segment, unless `roll` is False."""
+    """Append one batch of (key, value) pairs, and roll the segment unless `roll` is False."""
     producer_id, producer_epoch, base_sequence = producer
     made = build_batch(
         [
@@ -64,7 +64,7 @@ def put(
 
 
 def end_transaction(log: PartitionLog, producer_id: int, epoch: int, *, committed: bool) -> int:
-    """Append a marker, in a segment of its own."""
+    """Append a transaction marker and roll the segment."""
     offset = append(log, marker(producer_id, epoch, committed=committed))
     log.roll(NOW_MS)
     return offset
@@ -78,23 +78,23 @@ async def clean(
     wall_ms: int = NOW_MS,
     high_watermark: int | None = None,
     keys_max: int = 1000,
-    pace: Unhurried | None = None,
+    pace: NeverPausing | None = None,
 ) -> int:
-    """One pass from `first_dirty`; returns the new first dirty offset."""
+    """Run one compaction pass from `first_dirty` and return the new first dirty offset."""
     mark = log.log_end_offset if high_watermark is None else high_watermark
     span = dirty_span(log, first_dirty, high_watermark=mark, wall_ms=wall_ms)
     offsets = OffsetMap(keys_max * ENTRY_BYTES)
-    pace = pace or Unhurried()
+    pace = pace or NeverPausing()
     return await compact(disk, log, span, offsets, wall_ms=wall_ms, pace=pace, is_open=lambda: True)
 
 
 def rows(log: PartitionLog) -> list[Row]:
-    """Every data record that a reader gets, transactions aside."""
+    """Return every data record in the log, including aborted records."""
     return [(record.offset, record.key, record.value) for record in records(stored(log))]
 
 
 def texts(log: PartitionLog) -> list[str]:
-    """The same, as `offset key=value`."""
+    """Return every data record in the log, formatted as `offset key=value`."""
     return [
         f"{offset} {(key or b'').decode()}={'-' if value is None else value.decode()}"
         for offset, key, value in rows(log)
@@ -108,7 +108,7 @@ def records(data: bytes) -> Iterable[object]:
 
 
 def shape(log: PartitionLog) -> list[tuple[int, int, int]]:
-    """(base offset, last offset, number of records) of each batch."""
+    """Return (base offset, last offset, record count) for each batch."""
     data = stored(log)
     found, position = [], 0
     while position < len(data):

@@ -1,15 +1,16 @@
-"""A log that is written, compacted and crashed at random, beside a dict that says what it holds.
+"""A randomized model test that writes, compacts and crashes a log, and compares it with a model.
 
-`story(random)` is one life: batches of idempotent and transactional producers, tombstones, commits
-and aborts, several codecs; passes of compaction as time goes by, with a crash at one of their file
-operations; and after each, `World.check` against what a reader must see.
+`story(random)` runs one scenario. It appends batches from plain, idempotent and transactional
+producers, with tombstones, commits, aborts and several codecs. It runs compaction passes, some of
+which crash at a random file operation. After each pass, `World.check` verifies what a consumer
+would see.
 """
 
 from contextlib import suppress
 from random import Random
 from typing import NamedTuple
 
-from unit.log.compacting import Unhurried, clean
+from unit.log.compacting import NeverPausing, clean
 from unit.log.making import BROKER, EXPIRATION_MS, NOW_MS, append, marker, stored
 
 from minikafka.records.batch import walk
@@ -31,14 +32,14 @@ _CODECS = (Codec.NONE, Codec.NONE, Codec.GZIP, Codec.ZSTD, Codec.LZ4, Codec.SNAP
 
 
 class Written(NamedTuple):
-    """A record as it was written; a transaction is named by its first offset."""
+    """A record as it was written. `transaction` is the first offset of its transaction, if any."""
 
     record: Record
     transaction: int | None
 
 
 class World:
-    """The log, its disk, and the truth."""
+    """A log on a simulated disk, together with a model of what was written to it."""
 
     def __init__(self, random: Random) -> None:
         self.random = random
@@ -46,7 +47,7 @@ class World:
         self.wall_ms = NOW_MS
         self.written: dict[int, Written] = {}
         self.markers: dict[int, int] = {}
-        # Offsets of tombstones and markers → when a pass first came by.
+        # Maps the offset of each tombstone and marker to the time of the first pass that saw it.
         self.first_pass: dict[int, int] = {}
         self.last_pass = 0
         self.transactions: dict[int, str] = {}
@@ -82,10 +83,10 @@ class World:
             recovery_point=recovery_point,
         )
 
-    # -- what happens -----------------------------------------------------------------------------
+    # -- actions ----------------------------------------------------------------------------------
 
     def put(self) -> None:
-        """One batch by one of six producers: none, two idempotent, three transactional ones."""
+        """Append a batch from a plain, idempotent or transactional producer, at random."""
         random = self.random
         producer_id = random.choice((-1, -1, 1, 2, 3, 4, 5))
         transactional = producer_id >= 3
@@ -131,7 +132,7 @@ class World:
         self.log.roll(self.wall_ms)
 
     async def compact(self, crash: tuple[int, bool, CrashTiming] | None) -> bool:
-        """One pass with a crash at a file operation of it; whether the pass came to its end."""
+        """Run one compaction pass, optionally with a crash. Return whether the pass completed."""
         await self.log.flush()
         recovery_point = self.random.choice((0, self.log.recovery_point))
         self.last_pass = self.wall_ms
@@ -152,7 +153,7 @@ class World:
                 self.first_dirty,
                 wall_ms=self.wall_ms,
                 keys_max=keys_max,
-                pace=Unhurried(),
+                pace=NeverPausing(),
             )
             done = True
         if not done:
@@ -164,15 +165,15 @@ class World:
         return done
 
     def restart(self, recovery_point: int = 0) -> None:
-        """Killed, and opened again; by default nothing is believed."""
+        """Kill the process and reopen the log. By default, the whole log is recovered."""
         self.disk.crash(power=False)
         self.mount = self.disk.mount()
         self.log = self._open(recovery_point)
 
-    # -- what must hold ---------------------------------------------------------------------------
+    # -- invariants -------------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Compare what readers get with the truth."""
+        """Compare what a consumer would read with the model."""
         data = stored(self.log)
         end = self._check_offsets(data)
         assert self.log.log_end_offset == end
@@ -182,7 +183,7 @@ class World:
         self._check_state()
 
     def check_compacted(self) -> None:
-        """After a whole pass: below the first dirty offset nothing is superseded or aborted."""
+        """Check that no superseded or aborted record remains below the first dirty offset."""
         data = stored(self.log)
         seen: set[bytes] = set()
         for _, record in self._records(data):
@@ -215,7 +216,7 @@ class World:
         return found
 
     def _visible(self, data: bytes) -> list[Record]:
-        """What a read-committed consumer delivers, by the aborted list and markers it is given."""
+        """Return the records that a consumer with `read_committed` isolation would deliver."""
         stable = self.log.last_stable_offset(self.log.log_end_offset)
         assert stable == min(self.open.values(), default=self.log.log_end_offset)
         aborted = self.log.reader.aborted_transactions(0, stable)
@@ -253,7 +254,7 @@ class World:
                 assert found == record, f"{key!r}: {found} is not the newest, {record} is"
 
     def _check_retention(self, data: bytes, visible: list[Record]) -> None:
-        """Tombstones that are the newest of their key, and markers, stay until their horizon."""
+        """Check that markers and current tombstones are retained until their delete horizon."""
         newest = {record.key: record.offset for record in map(self._record, sorted(self.written))}
         there = {record.offset for record in visible}
         stable = min(self.open.values(), default=self.log.log_end_offset)
@@ -292,7 +293,7 @@ class World:
 async def story(
     random: Random, *, rounds: int = 4, crash: tuple[int, bool, CrashTiming] | None = None
 ) -> World:
-    """A life of a log; `crash` is where its first pass crashes, by default at random or not."""
+    """Run one random scenario. `crash` sets the first pass's crash point, by default at random."""
     world = World(random)
     for number in range(rounds):
         for _ in range(random.randrange(2, 12)):

@@ -1,4 +1,4 @@
-"""Batches and logs for the tests of the log room."""
+"""Helpers that build batches and logs for the tests of the log package."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,7 +18,7 @@ EXPIRATION_MS = 86_400_000
 
 
 def settings(**overrides: Any) -> TopicSettings:
-    """Topic settings with attributes set as given: small segments that no topic may configure."""
+    """Return topic settings with unvalidated overrides, which allows tiny segments."""
     broker = BrokerSettings.parse({"node.id": "1", "process.roles": "broker,controller"} | BROKER)
     resolved = TopicSettings.resolve({}, broker)
     for name, value in overrides.items():
@@ -44,7 +44,10 @@ def batch(
     producer: tuple[int, int, int] = (-1, -1, -1),
     transactional: bool = False,
 ) -> memoryview:
-    """`count` records of `size` bytes, `step_ms` apart; `producer` is (id, epoch, sequence)."""
+    """Build a batch of `count` records of `size` bytes, with timestamps `step_ms` apart.
+
+    `producer` is (producer id, epoch, sequence number).
+    """
     records = [(timestamp + step_ms * n, b"k%d" % n, bytes(size), ()) for n in range(count)]
     producer_id, producer_epoch, base_sequence = producer
     made = build_batch(
@@ -67,7 +70,7 @@ def marker(
     timestamp: int = NOW_MS,
     coordinator_epoch: int = 0,
 ) -> memoryview:
-    """The control batch that ends a transaction."""
+    """Build the control batch that ends a transaction."""
     key, value = pack(">hh", 0, int(committed)), pack(">hi", 0, coordinator_epoch)
     made = build_batch(
         [(timestamp, key, value, ())],
@@ -91,7 +94,7 @@ def open_log(
     random: Random | None = None,
     **overrides: Any,
 ) -> PartitionLog:
-    """The log in `directory`, made if need be."""
+    """Open the log in `directory`, creating it if necessary."""
     return PartitionLog.open(
         disk or LocalDisk(),
         str(directory),
@@ -108,12 +111,12 @@ def open_log(
 
 
 def append(log: PartitionLog, made: memoryview, epoch: int = 0, wall_ms: int = NOW_MS) -> int:
-    """Append as a leader does after validation."""
+    """Append a batch as the leader, without validating it."""
     return log.append(made, read_header(made), epoch, wall_ms)
 
 
 def stored(log: PartitionLog, offset: int | None = None) -> bytes:
-    """All bytes from `offset` on, read as a consumer would."""
+    """Return all bytes of the log from `offset` on, read in the same way as for a consumer."""
     parts = []
     at = log.log_start_offset if offset is None else offset
     while True:
@@ -127,7 +130,7 @@ def stored(log: PartitionLog, offset: int | None = None) -> bytes:
 
 
 def headers(data: bytes) -> list[BatchHeader]:
-    """The headers of whole batches."""
+    """Return the headers of the batches in `data`."""
     found, position = [], 0
     while position < len(data):
         found.append(read_header(data, position))

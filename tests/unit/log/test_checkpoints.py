@@ -1,4 +1,4 @@
-"""The text files of a log directory, character by character as Kafka writes them."""
+"""Tests that the checkpoint and metadata files match Kafka's formats byte for byte."""
 
 from uuid import UUID
 
@@ -23,7 +23,7 @@ def test_offset_checkpoint_grammar() -> None:
     "data",
     [b"garbage", b"1\n0\n", b"0\n5\nt 0 1\n", b"0\n1\nt 0\n", b"0\n1\nt 0 x\n", b"0\n", b"0"],
 )
-def test_a_checkpoint_that_kafka_refuses(data: bytes) -> None:
+def test_checkpoint_that_kafka_rejects_is_rejected(data: bytes) -> None:
     with pytest.raises(ValueError):
         checkpoints.decode_offsets(data)
 
@@ -75,12 +75,12 @@ def test_meta_properties_as_kafka_writes_them() -> None:
         b"version=1\nnode.id=1\ncluster.id=x\ndirectory.id=short\n",
     ],
 )
-def test_meta_properties_that_name_nobody(data: bytes) -> None:
+def test_meta_properties_without_valid_ids_are_rejected(data: bytes) -> None:
     with pytest.raises(ValueError):
         checkpoints.MetaProperties.decode(data)
 
 
-def test_the_clean_marker_counts_by_its_presence() -> None:
+def test_unreadable_clean_shutdown_marker_gives_no_broker_epoch() -> None:
     data = checkpoints.encode_clean_shutdown(117)
     assert data == b'{"version":0,"brokerEpoch":117}'
     assert checkpoints.decode_clean_shutdown(data) == 117

@@ -1,4 +1,4 @@
-"""What a pass of compaction leaves, batch by batch."""
+"""Tests which records and batches a compaction pass retains."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -6,7 +6,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from unit.log.compacting import Unhurried, clean, end_transaction, put, records, shape, texts
+from unit.log.compacting import NeverPausing, clean, end_transaction, put, records, shape, texts
 from unit.log.making import NOW_MS, append, batch, headers, open_log, stored
 
 from minikafka.records.batch import HEADER_BYTES
@@ -24,7 +24,7 @@ DAY_MS = 86_400_000
 
 
 class Bench:
-    """A log on a disk of its own."""
+    """A compacted log with its own `LocalDisk`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path / "t-0"
@@ -49,7 +49,7 @@ async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
     made.disk.close()
 
 
-async def test_the_newest_of_each_key_stays_at_its_offset(bench: Bench) -> None:
+async def test_newest_record_of_each_key_keeps_its_offset(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("b", "1"), ("a", "2"))
     put(bench.log, ("b", "2"), ("c", "1"))
     put(bench.log, ("a", "3"), roll=False)
@@ -64,7 +64,7 @@ async def test_the_active_segment_is_never_touched(bench: Bench) -> None:
     assert texts(bench.log) == ["0 a=1", "1 a=2"]
 
 
-async def test_a_batch_of_which_all_stays_keeps_its_bytes(bench: Bench) -> None:
+async def test_fully_retained_batch_is_copied_unchanged(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("b", "1"), codec=Codec.GZIP)
     put(bench.log, ("c", "1"), roll=False)
     before = stored(bench.log)
@@ -73,7 +73,7 @@ async def test_a_batch_of_which_all_stays_keeps_its_bytes(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-async def test_what_stays_is_in_its_codec(bench: Bench, codec: Codec) -> None:
+async def test_filtered_batch_keeps_its_codec(bench: Bench, codec: Codec) -> None:
     put(bench.log, ("a", "1" * 100), ("b", "2" * 100), codec=codec)
     put(bench.log, ("a", "3"))
     await bench.clean()
@@ -81,7 +81,7 @@ async def test_what_stays_is_in_its_codec(bench: Bench, codec: Codec) -> None:
     assert texts(bench.log) == [f"1 b={'2' * 100}", "2 a=3"]
 
 
-async def test_timestamps_stay_and_the_largest_is_found_anew(bench: Bench) -> None:
+async def test_timestamps_are_kept_and_the_maximum_is_recomputed(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("b", "1"), ("c", "1"), timestamp=NOW_MS)
     put(bench.log, ("c", "2"), timestamp=NOW_MS - 500)
     await bench.clean()
@@ -92,7 +92,7 @@ async def test_timestamps_stay_and_the_largest_is_found_anew(bench: Bench) -> No
     assert bench.log.reader.max_timestamp_entry() == (1, NOW_MS + 1, 0)
 
 
-async def test_append_time_stays_for_all_records(bench: Bench) -> None:
+async def test_log_append_time_is_kept_for_all_records(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("b", None), append_time=NOW_MS + 77)
     put(bench.log, ("a", "2"), append_time=NOW_MS + 78)
     await bench.clean()
@@ -100,7 +100,7 @@ async def test_append_time_stays_for_all_records(bench: Bench) -> None:
     assert stamps == [NOW_MS + 77, NOW_MS + 78]
 
 
-async def test_a_tombstone_gets_a_horizon_and_goes_when_it_has_passed(bench: Bench) -> None:
+async def test_tombstone_is_removed_after_its_delete_horizon(bench: Bench) -> None:
     put(bench.log, ("a", "1"))
     put(bench.log, ("a", None), ("b", "1"), timestamp=NOW_MS - 33)
     await bench.clean()
@@ -115,7 +115,7 @@ async def test_a_tombstone_gets_a_horizon_and_goes_when_it_has_passed(bench: Ben
     assert [record.timestamp for record in records(stored(bench.log))] == [NOW_MS - 32]
 
 
-async def test_the_last_batch_of_a_producer_stays_empty(bench: Bench) -> None:
+async def test_last_batch_of_a_producer_is_kept_as_an_empty_batch(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("b", "1"), producer=(7, 3, 10))
     put(bench.log, ("a", "2"), ("b", "2"))
     put(bench.log, ("c", "1"))
@@ -129,7 +129,7 @@ async def test_the_last_batch_of_a_producer_stays_empty(bench: Bench) -> None:
     assert bench.log.producers.entries[7].last_sequence == 11
 
 
-async def test_only_the_last_batch_of_a_producer_stays_empty(bench: Bench) -> None:
+async def test_earlier_batches_of_a_producer_are_removed_entirely(bench: Bench) -> None:
     put(bench.log, ("a", "1"), producer=(7, 3, 10))
     put(bench.log, ("a", "2"), producer=(7, 3, 11))
     put(bench.log, ("a", "3"))
@@ -137,7 +137,7 @@ async def test_only_the_last_batch_of_a_producer_stays_empty(bench: Bench) -> No
     assert shape(bench.log) == [(1, 1, 0), (2, 2, 1)]
 
 
-async def test_aborted_records_go_and_their_marker_follows_later(bench: Bench) -> None:
+async def test_aborted_records_are_removed_before_their_marker(bench: Bench) -> None:
     put(bench.log, ("a", "1"))
     put(bench.log, ("a", "x"), ("y", "x"), producer=(7, 0, 0), transactional=True)
     end_transaction(bench.log, 7, 0, committed=False)
@@ -153,7 +153,7 @@ async def test_aborted_records_go_and_their_marker_follows_later(bench: Bench) -
     assert [header.base_offset for header in headers(stored(bench.log))] == [0, 4]
 
 
-async def test_an_abort_marker_stays_with_a_batch_that_the_index_has_lost(bench: Bench) -> None:
+async def test_abort_marker_is_kept_if_the_index_lacks_its_transaction(bench: Bench) -> None:
     put(bench.log, ("a", "x"), producer=(7, 0, 0), transactional=True, roll=False)
     end_transaction(bench.log, 7, 0, committed=False)
     put(bench.log, ("b", "1"))
@@ -179,7 +179,7 @@ async def test_nothing_above_the_high_watermark_is_compacted(bench: Bench) -> No
     assert texts(bench.log) == ["1 a=2", "2 a=3"]
 
 
-async def test_young_records_are_left_alone(bench: Bench) -> None:
+async def test_records_within_min_compaction_lag_are_not_compacted(bench: Bench) -> None:
     bench.log.settings.min_compaction_lag_ms = 1000
     put(bench.log, ("a", "1"), ("a", "2"), timestamp=NOW_MS - 2000)
     put(bench.log, ("a", "3"), ("a", "4"), timestamp=NOW_MS - 500)
@@ -187,7 +187,7 @@ async def test_young_records_are_left_alone(bench: Bench) -> None:
     assert texts(bench.log) == ["1 a=2", "2 a=3", "3 a=4"]
 
 
-async def test_old_records_make_their_log_due(bench: Bench) -> None:
+async def test_max_compaction_lag_makes_a_log_due(bench: Bench) -> None:
     bench.log.settings.max_compaction_lag_ms = 5000
     bench.log.settings.min_cleanable_dirty_ratio = 1.0
     put(bench.log, ("a", "1"), timestamp=NOW_MS)
@@ -218,7 +218,7 @@ async def test_a_log_is_due_by_its_dirty_ratio(bench: Bench) -> None:
     assert not is_due(bench.log, span)
 
 
-async def test_what_does_not_fit_into_memory_waits_for_the_next_pass(bench: Bench) -> None:
+async def test_keys_beyond_the_map_capacity_are_left_for_the_next_pass(bench: Bench) -> None:
     for number in range(10):
         put(bench.log, (f"k{number}", "1"), (f"k{number}", "2"))
     first_dirty, passes = 0, 0
@@ -231,7 +231,7 @@ async def test_what_does_not_fit_into_memory_waits_for_the_next_pass(bench: Benc
     assert texts(bench.log) == [f"{2 * n + 1} k{n}=2" for n in range(10)]
 
 
-async def test_a_map_smaller_than_a_batch_gets_through_a_segment(bench: Bench) -> None:
+async def test_compaction_progresses_with_a_map_smaller_than_a_batch(bench: Bench) -> None:
     for value in "123":
         put(bench.log, *[(f"k{n}", value) for n in range(250)], roll=value == "3")
     for first_dirty in (0, 250, 500):
@@ -249,7 +249,7 @@ async def test_a_pass_may_begin_inside_a_batch_with_gaps(bench: Bench) -> None:
         assert texts(bench.log) == expected
 
 
-async def test_keys_are_told_apart_long_and_short(bench: Bench) -> None:
+async def test_offset_map_distinguishes_short_and_long_keys(bench: Bench) -> None:
     offsets = OffsetMap(ENTRY_BYTES * 6)
     keys = [b"", b"a", b"b" * 46, b"b" * 47, b"b" * 48, b"c" * 1000]
     records = build_batch([(NOW_MS, key, b"", ()) for key in keys])[HEADER_BYTES:]
@@ -276,14 +276,14 @@ async def test_records_of_every_varint_width_are_compacted(bench: Bench) -> None
     bench.log.roll(NOW_MS)
     newest = {each.key: each for each in records(stored(bench.log)) if each.key is not None}
     expected = sorted(newest.values(), key=lambda record: record.offset)
-    for _ in range(2):  # the second time the batches have gaps
+    for _ in range(2):  # In the second pass, the batches have gaps.
         await bench.clean(keys_max=10_000)
         assert list(records(stored(bench.log))) == expected
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])
-async def test_runs_of_like_records_are_compacted(bench: Bench, codec: Codec) -> None:
-    """Neighbouring runs often have the same size, and differ only in where their keys end."""
+async def test_runs_of_similar_records_are_compacted(bench: Bench, codec: Codec) -> None:
+    """Adjacent runs often have the same record size and differ only in their key lengths."""
     draw, written = Random(2), []
     for _ in range(60):
         width, delay_ms = draw.choice([4, 5, 46, 47, 70]), draw.choice([0, 1, 70])
@@ -296,12 +296,12 @@ async def test_runs_of_like_records_are_compacted(bench: Bench, codec: Codec) ->
     bench.log.roll(NOW_MS)
     newest = {each.key: each for each in records(stored(bench.log)) if each.key is not None}
     expected = sorted(newest.values(), key=lambda record: record.offset)
-    for _ in range(2):  # the second time the batch has gaps
+    for _ in range(2):  # In the second pass, the batch has gaps.
         await bench.clean(keys_max=10_000)
         assert list(records(stored(bench.log))) == expected
 
 
-async def test_more_keys_than_the_recent_ones(bench: Bench) -> None:
+async def test_offset_map_spills_recent_keys_into_shards(bench: Bench) -> None:
     count = RECENT_KEYS_MAX * 3 // 2
     for value in "12":
         put(bench.log, *[(f"{n:06}", value) for n in range(count)])
@@ -313,7 +313,7 @@ async def test_more_keys_than_the_recent_ones(bench: Bench) -> None:
     ]
 
 
-async def test_small_neighbours_become_one_segment(bench: Bench) -> None:
+async def test_small_adjacent_segments_are_merged(bench: Bench) -> None:
     bench.log.settings.segment_bytes = 3 * 80
     for number in range(7):
         put(bench.log, (f"k{number}", "1"))
@@ -322,19 +322,19 @@ async def test_small_neighbours_become_one_segment(bench: Bench) -> None:
     assert bench.log.segments.base_offsets == [0, 3, 6, 7]
 
 
-async def test_the_steps_are_short(bench: Bench) -> None:
+async def test_compaction_runs_in_small_steps(bench: Bench) -> None:
     put(bench.log, *[(f"key{n % 50}", "value" * 10) for n in range(20_000)])
-    pace = Unhurried()
+    pace = NeverPausing()
     await bench.clean(pace=pace)
     assert len(texts(bench.log)) == 50
     assert pace.steps > 2 * 20_000 / 200
 
 
-async def test_a_log_that_is_cut_meanwhile_is_left_as_it_is(bench: Bench) -> None:
+async def test_truncation_during_a_pass_abandons_the_pass(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     put(bench.log, ("a", "3"))
 
-    class Cut(Unhurried):
+    class Cut(NeverPausing):
         def is_over(self, moved_bytes: int) -> bool:
             return True
 
@@ -347,13 +347,13 @@ async def test_a_log_that_is_cut_meanwhile_is_left_as_it_is(bench: Bench) -> Non
     assert not [name for name in bench.names() if ".cleaned" in name or ".swap" in name]
 
 
-async def test_a_log_that_is_aged_meanwhile_is_left_to_the_next_pass(bench: Bench) -> None:
+async def test_retention_during_a_pass_abandons_the_pass(bench: Bench) -> None:
     bench.log.settings.cleanup_policy = frozenset({"compact", "delete"})
     bench.log.settings.retention_ms = 1000
     put(bench.log, ("a", "1"), ("a", "2"), timestamp=NOW_MS - 5000)
     put(bench.log, ("a", "3"), ("a", "4"))
 
-    class Aging(Unhurried):
+    class Aging(NeverPausing):
         def is_over(self, moved_bytes: int) -> bool:
             return True
 
@@ -367,10 +367,10 @@ async def test_a_log_that_is_aged_meanwhile_is_left_to_the_next_pass(bench: Benc
     assert texts(bench.log) == ["3 a=4"]
 
 
-async def test_a_closed_log_is_let_go(bench: Bench) -> None:
+async def test_closing_the_log_abandons_the_pass(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     span = dirty_span(bench.log, 0, high_watermark=2, wall_ms=NOW_MS)
-    offsets, pace = OffsetMap(ENTRY_BYTES), Unhurried()
+    offsets, pace = OffsetMap(ENTRY_BYTES), NeverPausing()
     with pytest.raises(LogChangedError):
         await compact(
             bench.disk,
@@ -384,7 +384,7 @@ async def test_a_closed_log_is_let_go(bench: Bench) -> None:
     assert not [name for name in bench.names() if ".cleaned" in name]
 
 
-async def test_a_damaged_batch_ends_the_pass_and_stays_as_it_is(bench: Bench) -> None:
+async def test_corrupt_batch_fails_the_pass_and_is_not_modified(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     path = bench.path / "00000000000000000000.log"
     data = bytearray(path.read_bytes())
@@ -396,7 +396,7 @@ async def test_a_damaged_batch_ends_the_pass_and_stays_as_it_is(bench: Bench) ->
     assert not [name for name in bench.names() if ".cleaned" in name]
 
 
-async def test_who_reads_meanwhile_reads_on(bench: Bench) -> None:
+async def test_open_region_stays_readable_after_compaction(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     read = bench.log.read(0, 1000, max_offset=2, min_one_batch=True)
     assert read.region is not None
@@ -407,10 +407,10 @@ async def test_who_reads_meanwhile_reads_on(bench: Bench) -> None:
     read.region.release()
 
 
-async def test_appends_go_on_during_a_pass(bench: Bench) -> None:
+async def test_appends_continue_during_a_pass(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
 
-    class Appending(Unhurried):
+    class Appending(NeverPausing):
         def is_over(self, moved_bytes: int) -> bool:
             self.steps += 1
             return self.steps < 5
@@ -424,7 +424,7 @@ async def test_appends_go_on_during_a_pass(bench: Bench) -> None:
     assert bench.log.log_end_offset == 6
 
 
-async def test_the_files_are_those_of_a_segment(bench: Bench) -> None:
+async def test_compaction_leaves_only_regular_segment_files(bench: Bench) -> None:
     put(bench.log, ("a", "1"), ("a", "2"))
     put(bench.log, ("b", "1"))
     await bench.clean()
@@ -444,16 +444,16 @@ async def test_the_files_are_those_of_a_segment(bench: Bench) -> None:
     assert texts(bench.log) == ["1 a=2", "2 b=1"]
 
 
-async def test_how_far_a_log_is_clean_survives_a_restart(bench: Bench, tmp_path: Path) -> None:
-    place = str(tmp_path), {("t", 0): bench.log}
-    offsets = CleanerOffsets(bench.disk, *place)
+async def test_first_dirty_offset_survives_a_restart(bench: Bench, tmp_path: Path) -> None:
+    directory = str(tmp_path), {("t", 0): bench.log}
+    offsets = CleanerOffsets(bench.disk, *directory)
     assert offsets.first_dirty(bench.log) == 0
     put(bench.log, ("a", "1"), ("a", "2"))
     await offsets.advance(bench.log, 2)
     assert (tmp_path / "cleaner-offset-checkpoint").read_text() == "0\n1\nt 0 2\n"
-    again = CleanerOffsets(bench.disk, *place)
+    again = CleanerOffsets(bench.disk, *directory)
     assert again.first_dirty(bench.log) == 2
     bench.log.truncate_to(0)
     assert again.first_dirty(bench.log) == 0
     (tmp_path / "cleaner-offset-checkpoint").write_text("0\nmany\n")
-    assert CleanerOffsets(bench.disk, *place).first_dirty(bench.log) == 0
+    assert CleanerOffsets(bench.disk, *directory).first_dirty(bench.log) == 0

@@ -1,4 +1,4 @@
-"""Index files: Kafka's layout, and what damaged ones still give."""
+"""Tests the file format of the indexes, lookups, and the parsing of damaged index files."""
 
 from struct import pack
 
@@ -21,7 +21,7 @@ def test_offset_index_layout_is_big_endian_pairs() -> None:
     assert list(again.positions) == [6302, 12604]
 
 
-def test_offset_lookup_takes_the_last_entry_not_beyond() -> None:
+def test_offset_lookup_returns_the_last_entry_at_or_before_the_offset() -> None:
     index = offset_index((29, 6302), (49, 12604))
     assert index.lookup(28) == (-1, 0)
     assert index.lookup(29) == (29, 6302)
@@ -38,7 +38,7 @@ def test_offset_index_truncation_drops_the_offset_itself() -> None:
     assert index.encode() == b""
 
 
-def test_odd_bytes_and_a_preallocated_tail_are_dropped() -> None:
+def test_partial_entry_and_preallocated_zeros_are_ignored() -> None:
     data = offset_index((29, 6302), (49, 12604)).encode()
     assert len(OffsetIndex.decode(data + b"abc")) == 2
     assert len(OffsetIndex.decode(data + bytes(800))) == 2

@@ -1,11 +1,11 @@
-"""The epoch cache as OffsetForLeaderEpoch needs it."""
+"""Tests the leader epoch cache, which answers OffsetForLeaderEpoch requests."""
 
 import pytest
 
 from minikafka.server.log.leader_epochs import LeaderEpochs
 
 
-def test_an_epoch_that_wrote_nothing_has_no_place() -> None:
+def test_epoch_without_records_is_dropped() -> None:
     epochs = LeaderEpochs()
     epochs.assign(1, 0)
     epochs.assign(2, 10)
@@ -17,7 +17,7 @@ def test_an_epoch_that_wrote_nothing_has_no_place() -> None:
     assert epochs.dirty
 
 
-def test_contradicted_entries_are_forgotten() -> None:
+def test_conflicting_entries_are_removed() -> None:
     epochs = LeaderEpochs([(1, 0), (4, 10), (6, 20)])
     assert not epochs.dirty
     epochs.assign(5, 15)
@@ -28,7 +28,7 @@ def test_contradicted_entries_are_forgotten() -> None:
     ("asked", "answer"),
     [
         (-1, (-1, -1)),
-        (0, (0, 5)),  # before the first known: where that one begins
+        (0, (0, 5)),  # An epoch before the first known epoch ends where that epoch starts.
         (1, (1, 10)),
         (2, (1, 10)),
         (4, (4, 20)),

@@ -1,4 +1,4 @@
-"""A batch is dropped unopened only if none of its records can be the newest of a key."""
+"""Tests that compaction skips a batch only if all of its records are superseded."""
 
 from itertools import combinations_with_replacement, compress
 

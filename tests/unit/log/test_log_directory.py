@@ -1,4 +1,4 @@
-"""A log directory: whose it is, how it was left, what is in it."""
+"""Tests a log directory's identity, lock, checkpoints and partition subdirectories."""
 
 import asyncio
 from pathlib import Path
@@ -58,7 +58,7 @@ def test_formatting_makes_the_directory_and_its_properties(tmp_path: Path) -> No
     assert [name.name for name in path.iterdir()] == ["meta.properties"]
 
 
-def test_a_directory_of_somebody_else_is_refused(tmp_path: Path) -> None:
+def test_directory_of_another_node_or_cluster_is_rejected(tmp_path: Path) -> None:
     formatted(tmp_path)
     with pytest.raises(LogDirectoryError, match="belongs to node 1"):
         opened(tmp_path, node_id=2)
@@ -81,7 +81,7 @@ async def test_the_lock_is_held_until_the_close(tmp_path: Path) -> None:
     await opened(tmp_path).close(clean=False)
 
 
-async def test_a_clean_stop_leaves_checkpoints_and_the_marker_last(tmp_path: Path) -> None:
+async def test_clean_shutdown_writes_checkpoints_and_the_marker(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     assert not directory.was_clean
@@ -119,7 +119,7 @@ async def test_a_clean_stop_leaves_checkpoints_and_the_marker_last(tmp_path: Pat
     await third.close(clean=False)
 
 
-async def test_checkpoints_written_while_running_serve_the_next_recovery(tmp_path: Path) -> None:
+async def test_periodic_checkpoints_are_used_by_recovery(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     log = create(directory, "t")
@@ -153,7 +153,7 @@ async def test_segments_deleted_after_a_quiet_time_are_removed_when_due(tmp_path
     await directory.close(clean=False)
 
 
-async def test_a_checkpoint_follows_its_partitions_and_their_order(tmp_path: Path) -> None:
+async def test_checkpoint_is_correct_when_its_partitions_change(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     first, second, third = ("t", 0), ("t", 1), ("100%d", 0)
@@ -169,7 +169,7 @@ async def test_a_checkpoint_follows_its_partitions_and_their_order(tmp_path: Pat
     await directory.close(clean=False)
 
 
-async def test_a_checkpoint_written_meanwhile_does_not_outbid_a_truncation(tmp_path: Path) -> None:
+async def test_concurrent_checkpoint_does_not_exceed_a_truncated_log(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     log = create(directory, "t")
@@ -212,7 +212,7 @@ async def test_deletion_renames_first_and_removes_after_the_delay(tmp_path: Path
     await directory.close(clean=False)
 
 
-async def test_deletions_that_a_stop_interrupted_go_on(tmp_path: Path) -> None:
+async def test_interrupted_deletion_resumes_after_a_restart(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     create(directory, "t" * 249, 3)
@@ -227,7 +227,7 @@ async def test_deletions_that_a_stop_interrupted_go_on(tmp_path: Path) -> None:
     await again.close(clean=False)
 
 
-async def test_strays_are_set_aside_and_stay(tmp_path: Path) -> None:
+async def test_stray_directories_are_renamed_and_kept(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     create(directory, "t")
@@ -239,7 +239,7 @@ async def test_strays_are_set_aside_and_stay(tmp_path: Path) -> None:
     await directory.close(clean=False)
 
 
-async def test_folders_that_kafka_refuses_are_refused_by_name(tmp_path: Path) -> None:
+async def test_unexpected_subdirectory_is_named_in_the_error(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     (tmp_path / "a-file").write_text("ignored")
@@ -261,7 +261,7 @@ async def test_folders_that_kafka_refuses_are_refused_by_name(tmp_path: Path) ->
         "replication-offset-checkpoint",
     ],
 )
-async def test_a_damaged_checkpoint_is_reported_and_done_without(
+async def test_corrupt_checkpoint_is_logged_and_ignored(
     tmp_path: Path, name: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     formatted(tmp_path)
@@ -276,7 +276,7 @@ async def test_a_damaged_checkpoint_is_reported_and_done_without(
     assert not caplog.records
 
 
-async def test_an_existing_log_is_not_created_over(tmp_path: Path) -> None:
+async def test_creating_an_existing_log_fails(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     create(directory, "t")
@@ -285,7 +285,7 @@ async def test_an_existing_log_is_not_created_over(tmp_path: Path) -> None:
     await directory.close(clean=False)
 
 
-async def test_a_log_start_that_is_kept_outlives_a_crash(tmp_path: Path) -> None:
+async def test_flushed_log_start_offset_survives_a_crash(tmp_path: Path) -> None:
     formatted(tmp_path)
     directory = opened(tmp_path)
     for topic in ("kept", "other"):
@@ -302,8 +302,8 @@ async def test_a_log_start_that_is_kept_outlives_a_crash(tmp_path: Path) -> None
     await again.close(clean=False)
 
 
-async def test_a_new_log_does_not_begin_where_another_of_its_name_did(tmp_path: Path) -> None:
-    """Its records would be taken for deleted after a crash."""
+async def test_recreated_log_does_not_inherit_the_old_start_offset(tmp_path: Path) -> None:
+    """Otherwise, the new log's records would be treated as deleted after a crash."""
     formatted(tmp_path)
     directory = opened(tmp_path)
     log = create(directory, "again")

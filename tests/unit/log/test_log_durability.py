@@ -1,4 +1,4 @@
-"""What a flush promises, and what a failed one forbids."""
+"""Tests the guarantees of flushing a log, and the behavior after a failed flush."""
 
 import asyncio
 import errno
@@ -16,7 +16,7 @@ from minikafka.server.log.partition_log import PartitionLog
 
 
 class FailingDisk(LocalDisk):
-    """A disk whose next flush fails, once."""
+    """A disk whose next flush fails if `fails` is set."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -29,7 +29,7 @@ class FailingDisk(LocalDisk):
         await super().in_thread(work, *arguments)
 
 
-async def test_after_a_failed_flush_no_later_one_is_believed(tmp_path: Path) -> None:
+async def test_flush_keeps_failing_after_a_failed_fsync(tmp_path: Path) -> None:
     disk = FailingDisk()
     log = open_log(tmp_path / "t-0", disk=disk)
     append(log, batch(3))
@@ -45,8 +45,8 @@ async def test_after_a_failed_flush_no_later_one_is_believed(tmp_path: Path) -> 
     log.close(clean=False)
 
 
-async def test_a_flush_that_is_given_up_leaves_its_names_to_the_close(tmp_path: Path) -> None:
-    """Else a clean log might be found without its identity after a loss of power."""
+async def test_cancelled_flush_leaves_its_paths_for_the_close(tmp_path: Path) -> None:
+    """Otherwise, a power failure could lose `partition.metadata` despite a clean shutdown."""
     log = open_log(tmp_path / "t-0")
     append(log, batch(3))
     flush = asyncio.create_task(log.flush())
@@ -71,44 +71,44 @@ async def test_a_directory_that_could_not_be_flushed_gets_no_marker(tmp_path: Pa
     assert ".kafka_cleanshutdown" in disk.listdir(str(tmp_path))
 
 
-async def test_the_first_batch_and_a_roll_tell_the_owner_who_may_flush(tmp_path: Path) -> None:
+async def test_first_batch_and_roll_request_a_flush(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=200)
-    told: set[int] = set()
-    log.on_flush_due = lambda of: told.add(of.log_end_offset)
+    flush_requests: set[int] = set()
+    log.on_flush_due = lambda of: flush_requests.add(of.log_end_offset)
     for _ in range(3):
         append(log, batch(size=150))
-    assert told == {0, 1, 2}
+    assert flush_requests == {0, 1, 2}
     assert await log.flush() == 3
     names = LocalDisk().listdir(str(tmp_path / "t-0"))
     log.roll(NOW_MS)
-    log.roll(NOW_MS)  # an empty segment is not followed by another
-    assert told == {0, 1, 2, 3}
+    log.roll(NOW_MS)  # An empty segment does not roll.
+    assert flush_requests == {0, 1, 2, 3}
     assert len(LocalDisk().listdir(str(tmp_path / "t-0"))) == len(names) + 4
 
 
-async def test_a_log_that_was_never_flushed_is_due_with_its_first_batch(tmp_path: Path) -> None:
-    told: list[int] = []
+async def test_never_flushed_log_requests_a_flush_on_its_first_batch(tmp_path: Path) -> None:
+    flush_requests: list[int] = []
 
     def owned(log: PartitionLog) -> PartitionLog:
-        log.on_flush_due = lambda of: told.append(of.log_end_offset)
+        log.on_flush_due = lambda of: flush_requests.append(of.log_end_offset)
         return log
 
     log = owned(open_log(tmp_path / "t-0"))
-    log.truncate_fully_and_start_at(5)  # a follower, where the leader's first records are gone
+    log.truncate_fully_and_start_at(5)  # Like a follower whose leader deleted its first records.
     append(log, batch())
-    assert told == [5]
-    log.close(clean=False)  # killed before the flush came to it
+    assert flush_requests == [5]
+    log.close(clean=False)  # The process is killed before the flush.
     log = owned(open_log(tmp_path / "t-0", clean=False, log_start_offset=5))
     append(log, batch())
-    assert told == [5, 6]
+    assert flush_requests == [5, 6]
     assert await log.flush() == 7
     log.close(clean=False)
     log = owned(open_log(tmp_path / "t-0", clean=False, log_start_offset=5, recovery_point=7))
     append(log, batch(), epoch=1)
-    assert told == [5, 6]
+    assert flush_requests == [5, 6]
 
 
-def test_a_clean_close_names_what_is_not_durable_yet(tmp_path: Path) -> None:
+def test_clean_close_returns_the_unflushed_paths(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     append(log, batch(3))
     path = str(tmp_path / "t-0")

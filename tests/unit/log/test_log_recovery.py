@@ -1,4 +1,4 @@
-"""Opening logs: after a clean stop, after a kill, and what somebody else did to the files."""
+"""Tests opening a log after a clean shutdown, after a crash, and with modified files."""
 
 import logging
 import shutil
@@ -52,7 +52,7 @@ def directory(tmp_path: Path) -> Path:
     return tmp_path / "t-0"
 
 
-def test_a_clean_stop_leaves_what_kafka_wants_and_reopens_the_same(directory: Path) -> None:
+def test_clean_shutdown_writes_kafkas_files_and_reopens_unchanged(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log)
     before = state(log)
@@ -68,7 +68,7 @@ def test_a_clean_stop_leaves_what_kafka_wants_and_reopens_the_same(directory: Pa
     assert files(directory) == written
 
 
-def test_after_a_clean_stop_appends_go_on_as_if_nothing_had_happened(directory: Path) -> None:
+def test_appends_continue_after_a_clean_shutdown(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log, 7)
     log.close()
@@ -114,7 +114,7 @@ def test_recovery_begins_at_the_segment_of_the_recovery_point(
     log.close(clean=False)
     first = directory / f"{0:020d}.log"
     data = bytearray(first.read_bytes())
-    data[-1] ^= 1  # a damage that only a re-reading finds
+    data[-1] ^= 1  # Only a CRC check can detect this damage.
     first.write_bytes(data)
     again = open_log(directory, recovery_point=recovery_point, **SMALL)
     if recovery_point == 0:
@@ -123,12 +123,12 @@ def test_recovery_begins_at_the_segment_of_the_recovery_point(
     else:
         assert again.log_end_offset == before["end"]
         assert again.recovery_point == min(recovery_point, 150)
-        data[-1] ^= 1  # or it could not be read
+        data[-1] ^= 1  # Undo the damage so that the log can be read.
         first.write_bytes(data)
         assert state(again)["producers"] == before["producers"]
 
 
-def test_a_torn_batch_is_cut_with_one_line(
+def test_torn_batch_is_truncated_with_one_warning(
     directory: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory, **SMALL)
@@ -157,7 +157,7 @@ def test_a_torn_batch_is_cut_with_one_line(
     "tail",
     [bytes(4096), b"\xff" * 61, b"x" * 11, b"\x00" * 11, bytes(8) + b"\x7f\xff\xff\xff" * 20],
 )
-def test_garbage_behind_the_last_batch_is_cut(directory: Path, tail: bytes) -> None:
+def test_garbage_after_the_last_batch_is_truncated(directory: Path, tail: bytes) -> None:
     log = open_log(directory, **SMALL)
     fill(log)
     before = state(log)
@@ -168,7 +168,7 @@ def test_garbage_behind_the_last_batch_is_cut(directory: Path, tail: bytes) -> N
     assert state(open_log(directory, **SMALL)) == before
 
 
-def test_a_damaged_batch_takes_later_segments_with_it(directory: Path) -> None:
+def test_corrupt_batch_causes_later_segments_to_be_removed(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log)
     bases = log.segments.base_offsets
@@ -189,7 +189,7 @@ def test_a_damaged_batch_takes_later_segments_with_it(directory: Path) -> None:
     assert again.leader_epochs.latest == (bases[1] // 50)
 
 
-def test_a_torn_tail_under_a_clean_marker_is_repaired_too(
+def test_torn_tail_is_recovered_despite_a_clean_shutdown_marker(
     directory: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory, **SMALL)
@@ -204,8 +204,8 @@ def test_a_torn_tail_under_a_clean_marker_is_repaired_too(
     assert "truncated at offset 145" in caplog.text
 
 
-def test_after_a_clean_stop_the_last_five_batches_are_known(directory: Path) -> None:
-    """A cluster that stops as a whole leaves them unanswered, and their producer repeats them."""
+def test_duplicates_of_the_last_five_batches_are_detected_after_a_restart(directory: Path) -> None:
+    """After a full cluster shutdown, a producer resends all of its unacknowledged batches."""
     log = open_log(directory, **SMALL)
     fill(log)
     log.close()
@@ -218,7 +218,7 @@ def test_after_a_clean_stop_the_last_five_batches_are_known(directory: Path) -> 
     assert again.producers.check(read_header(batch(5, producer=(7, 0, 150)))) is None
 
 
-def test_missing_snapshots_do_not_mean_no_producers(directory: Path) -> None:
+def test_producer_state_is_rebuilt_without_snapshots(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log)
     append(log, batch(1, producer=(8, 0, 0), transactional=True), epoch=3)
@@ -231,7 +231,7 @@ def test_missing_snapshots_do_not_mean_no_producers(directory: Path) -> None:
     assert len(again.producers.entries[7].batches) == 5
 
 
-def test_a_damaged_snapshot_is_removed_and_the_one_before_taken(
+def test_corrupt_snapshot_is_replaced_by_the_previous_one(
     directory: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory, **SMALL)
@@ -248,7 +248,7 @@ def test_a_damaged_snapshot_is_removed_and_the_one_before_taken(
 
 
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
-def test_a_missing_index_is_made_anew(directory: Path, suffix: str) -> None:
+def test_missing_index_is_rebuilt(directory: Path, suffix: str) -> None:
     log = open_log(directory, **SMALL)
     fill(log)
     before = state(log)
@@ -262,7 +262,7 @@ def test_a_missing_index_is_made_anew(directory: Path, suffix: str) -> None:
     assert set(files(directory)) == set(written)
 
 
-def test_a_lying_index_is_noticed_and_made_anew(
+def test_wrong_index_is_detected_and_rebuilt(
     directory: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory, **SMALL)
@@ -278,7 +278,7 @@ def test_a_lying_index_is_noticed_and_made_anew(
     assert "rebuilding the index" in caplog.text
 
 
-def test_aborted_transactions_are_found_again_by_re_reading(directory: Path) -> None:
+def test_recovery_rebuilds_the_transaction_index(directory: Path) -> None:
     log = open_log(directory, segment_bytes=300)
     for n in range(4):
         append(log, batch(2, producer=(n, 0, 0), transactional=True))
@@ -335,7 +335,7 @@ def test_an_interrupted_swap_is_finished(directory: Path) -> None:
     assert [h.base_offset for h in headers(stored(again))] == list(range(0, 150, 5))
 
 
-def test_a_last_batch_that_alone_speaks_of_its_epoch_is_kept_and_told_of(
+def test_last_batch_with_an_unconfirmed_epoch_is_kept_with_a_warning(
     directory: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory)
@@ -355,7 +355,7 @@ def test_a_last_batch_that_alone_speaks_of_its_epoch_is_kept_and_told_of(
     ["0\n1\n0 zero\n", "0\n2\n0 0\n", "0\n3\n0 0\n1 51\n2 100\n", "0\n3\n0 0\n1 50\n6 100\n"],
 )
 @pytest.mark.parametrize("clean", [True, False])
-def test_epochs_that_the_batches_do_not_bear_out_are_made_anew(
+def test_epoch_checkpoint_that_contradicts_the_batches_is_rebuilt(
     directory: Path, content: str, clean: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(directory, **SMALL)
@@ -384,7 +384,7 @@ def test_the_checkpointed_log_start_is_kept(directory: Path) -> None:
     assert (beyond.log_start_offset, beyond.log_end_offset) == (1000, 1000)
 
 
-def test_expired_producers_stay_behind(directory: Path) -> None:
+def test_expired_producers_are_not_loaded(directory: Path) -> None:
     log = open_log(directory, **SMALL)
     fill(log, 3)
     log.close()
@@ -404,8 +404,8 @@ def test_an_empty_log_closes_with_its_index_files(directory: Path) -> None:
     assert append(again, batch(3)) == 0
 
 
-def test_a_header_torn_behind_its_length_is_no_message_of_an_old_format(directory: Path) -> None:
-    """A sector that never got there leaves zeros, and a magic of 0, behind a good length."""
+def test_torn_header_is_not_mistaken_for_an_old_message_format(directory: Path) -> None:
+    """An unwritten sector leaves a valid length followed by zeros, which look like magic 0."""
     log = open_log(directory)
     fill(log, 3)
     path = next(directory.glob("*.log"))
@@ -417,7 +417,7 @@ def test_a_header_torn_behind_its_length_is_no_message_of_an_old_format(director
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_old_message_formats_are_refused_and_not_cut(directory: Path, version: int) -> None:
+def test_old_message_formats_are_rejected_and_not_truncated(directory: Path, version: int) -> None:
     body = (
         bytes([version, 0]) + bytes(8) + struct.pack(">i", -1) + struct.pack(">i", 200) + bytes(200)
     )

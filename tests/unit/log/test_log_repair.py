@@ -1,4 +1,4 @@
-"""Damage on disk: what recovery keeps of it, and how `minikafka storage repair` skips it."""
+"""Tests how recovery saves damaged data, and how `minikafka storage repair` skips it."""
 
 import json
 import os
@@ -24,7 +24,7 @@ Capture = pytest.CaptureFixture[str]
 
 
 def stopped_log(log_directory: Path, batches: list[memoryview], roll_after: int = -1) -> Path:
-    """The folder of partition t-0 after a clean stop."""
+    """Write and cleanly close the log of partition t-0, and return its directory."""
     log = open_log(log_directory / "t-0", index_interval_bytes=1)
     for number, made in enumerate(batches):
         append(log, made)
@@ -39,7 +39,7 @@ def stopped_log(log_directory: Path, batches: list[memoryview], roll_after: int 
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """Offsets 0 to 23 in two segments of four batches."""
+    """A partition directory with offsets 0 to 23 in two segments of four batches each."""
     return stopped_log(tmp_path, [batch(3) for _ in range(8)], roll_after=3)
 
 
@@ -73,7 +73,7 @@ DAMAGE: dict[str, tuple[str, int, bytes, range]] = {
 
 
 @pytest.mark.parametrize("what", DAMAGE)
-def test_all_but_the_broken_offsets_is_read_again(folder: Path, capfd: Capture, what: str) -> None:
+def test_repair_loses_only_the_damaged_offsets(folder: Path, capfd: Capture, what: str) -> None:
     name, position, data, lost = DAMAGE[what]
     overwrite(folder / name, position, data)
     damaged = (folder / name).read_bytes()
@@ -95,7 +95,7 @@ def test_all_but_the_broken_offsets_is_read_again(folder: Path, capfd: Capture, 
     follower.close()
 
 
-def test_a_broken_abort_marker_is_written_anew(tmp_path: Path, capfd: Capture) -> None:
+def test_repair_recreates_a_damaged_abort_marker(tmp_path: Path, capfd: Capture) -> None:
     first, second = (batch(3, producer=(7, 0, at), transactional=True) for at in (0, 3))
     ends = marker(7, 0, committed=False), marker(7, 0, committed=True)
     folder = stopped_log(tmp_path, [first, ends[0], second, ends[1]])
@@ -106,7 +106,7 @@ def test_a_broken_abort_marker_is_written_anew(tmp_path: Path, capfd: Capture) -
     log.close()
 
 
-def test_a_transaction_that_may_have_lost_its_commit_is_named(
+def test_repair_reports_transactions_that_may_have_lost_their_commit(
     tmp_path: Path, capfd: Capture
 ) -> None:
     records = batch(3, producer=(7, 0, 0), transactional=True)
@@ -115,7 +115,7 @@ def test_a_transaction_that_may_have_lost_its_commit_is_named(
     assert repair(capfd, folder)["losses"][0]["openProducers"] == [7]
 
 
-def test_the_directory_of_a_running_node_is_left_alone(folder: Path, capfd: Capture) -> None:
+def test_repair_refuses_the_directory_of_a_running_node(folder: Path, capfd: Capture) -> None:
     lock = LocalDisk().lock(f"{folder.parent}/.lock")
     assert main(["storage", "repair", str(folder)]) == 1
     lock.release()
@@ -123,9 +123,7 @@ def test_the_directory_of_a_running_node_is_left_alone(folder: Path, capfd: Capt
 
 
 @pytest.mark.parametrize(("answer", "status"), [(b"y\n", 0), (b"\n", 1), (b"\x04", 1)])
-def test_a_person_is_asked_before_offsets_are_skipped(
-    folder: Path, answer: bytes, status: int
-) -> None:
+def test_repair_asks_for_confirmation(folder: Path, answer: bytes, status: int) -> None:
     overwrite(folder / FIRST, 2 * SIZE - 3, b"!")
     damaged = (folder / FIRST).read_bytes()
     keyboard, terminal = os.openpty()
@@ -143,7 +141,7 @@ def test_a_person_is_asked_before_offsets_are_skipped(
 
 
 @pytest.mark.parametrize("max_bytes", [SIZE, SIZE + 70, 2 * SIZE + 70, 10 * SIZE])
-def test_readers_get_all_before_a_broken_batch_and_never_that(folder: Path, max_bytes: int) -> None:
+def test_reads_stop_before_a_corrupt_batch(folder: Path, max_bytes: int) -> None:
     overwrite(folder / FIRST, 3 * SIZE - 3, b"!")
     log = open_log(folder, clean=True)
 
@@ -161,7 +159,7 @@ def test_readers_get_all_before_a_broken_batch_and_never_that(folder: Path, max_
     log.close()
 
 
-def test_a_reader_that_is_stuck_makes_the_log_name_the_way(
+def test_repeated_read_of_a_corrupt_batch_logs_the_repair_command(
     folder: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     log = open_log(folder)
@@ -178,7 +176,7 @@ def read_repeatedly(read: Callable[[], Any]) -> None:
         read().region.release()
 
 
-def test_recovery_keeps_what_it_cuts(
+def test_recovery_saves_the_truncated_data(
     folder: Path, caplog: pytest.LogCaptureFixture, capfd: Capture
 ) -> None:
     overwrite(folder / FIRST, SIZE + 16, b"\x09")
@@ -194,7 +192,7 @@ def test_recovery_keeps_what_it_cuts(
     assert [line["offset"] for line in lines if line["kind"] == "record"] == list(range(6, 24))
 
 
-def test_only_the_last_cuts_are_kept(folder: Path) -> None:
+def test_only_the_newest_cut_files_are_kept(folder: Path) -> None:
     for number in range(8):
         overwrite(folder / SECOND, 4 * SIZE, b"torn")
         open_log(folder, wall_ms=NOW_MS + number).close()

@@ -1,4 +1,4 @@
-"""Appending, reading and cutting one partition's log."""
+"""Tests appending to, reading from and truncating a partition's log."""
 
 import errno
 import resource
@@ -19,7 +19,7 @@ from minikafka.server.log.reading import LogRead
 
 
 def fill(log: PartitionLog, sizes: list[int]) -> list[int]:
-    """One batch of one record for each size; returns the sizes of the batches."""
+    """Append a one-record batch for each value size, and return the batch sizes."""
     made = [batch(size=size, timestamp=NOW_MS + n) for n, size in enumerate(sizes)]
     for one in made:
         append(log, one)
@@ -61,7 +61,7 @@ def test_a_read_begins_with_the_batch_that_holds_the_offset(tmp_path: Path) -> N
     assert taken(log.read(30, 100, max_offset=30, min_one_batch=True)) == b""
 
 
-def test_only_offsets_of_the_log_may_be_asked_for(tmp_path: Path) -> None:
+def test_read_outside_the_log_is_out_of_range(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     append(log, batch(10))
     log.advance_log_start(4)
@@ -72,7 +72,7 @@ def test_only_offsets_of_the_log_may_be_asked_for(tmp_path: Path) -> None:
     assert headers(taken(log.read(4, 100, max_offset=10, min_one_batch=True)))[0].base_offset == 0
 
 
-def test_byte_limits_cut_exactly_and_the_first_batch_comes_whole_or_not_at_all(
+def test_read_honors_max_bytes_and_min_one_batch(
     tmp_path: Path,
 ) -> None:
     log = open_log(tmp_path / "t-0")
@@ -92,7 +92,7 @@ def test_byte_limits_cut_exactly_and_the_first_batch_comes_whole_or_not_at_all(
     assert size(1 << 30, whole=False) == sum(sizes)
 
 
-def test_nothing_at_or_beyond_the_bound_is_read(tmp_path: Path) -> None:
+def test_read_stops_at_max_offset(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     for _ in range(300):
         append(log, batch(10, size=20))
@@ -120,10 +120,11 @@ def test_segments_roll_by_size_and_reads_stay_inside_one(tmp_path: Path) -> None
         "00000000000000000003.snapshot",
         "00000000000000000003.timeindex",
     ]
-    assert "00000000000000000009.index" not in names  # the active one's comes at the close
+    # The active segment's index is written on close.
+    assert "00000000000000000009.index" not in names
 
 
-def test_a_batch_larger_than_a_segment_gets_one_of_its_own(tmp_path: Path) -> None:
+def test_oversized_batch_gets_its_own_segment(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=1000)
     fill(log, [3000, 10, 3000])
     assert log.segments.base_offsets == [0, 1, 2]
@@ -136,7 +137,7 @@ def test_segments_roll_by_the_age_of_their_first_batch(tmp_path: Path) -> None:
     assert log.segments.base_offsets == [0, 3, 5]
 
 
-def test_without_timestamps_the_segments_own_age_counts(tmp_path: Path) -> None:
+def test_segment_without_timestamps_rolls_by_creation_time(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_ms=1000, segment_jitter_ms=0)
     for ms in (0, 900, 1000, 1001, 2001, 2002):
         append(log, batch(timestamp=-1, step_ms=0), wall_ms=NOW_MS + ms)
@@ -149,10 +150,10 @@ def test_an_empty_segment_never_rolls_by_age(tmp_path: Path) -> None:
     assert log.segments.base_offsets == [0]
 
 
-def test_a_full_index_rolls(tmp_path: Path) -> None:
+def test_full_index_rolls_the_segment(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_index_bytes=60, index_interval_bytes=100)
     fill(log, [200] * 12)
-    # 60 bytes hold 4 time index entries beside the one kept for the roll; the first batch has none.
+    # 60 bytes hold four time index entries and the final entry. The first batch gets no entry.
     assert log.segments.base_offsets == [0, 5, 10]
 
 
@@ -177,7 +178,7 @@ def test_settings_may_change_while_running(tmp_path: Path) -> None:
     assert log.segments.base_offsets == [0, 3, 4]
 
 
-def test_index_entries_name_the_batch_that_crosses_the_interval(tmp_path: Path) -> None:
+def test_index_entry_is_added_after_each_interval(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     sizes = [len(batch(10, size=300)) for _ in range(6)]
     for n in range(6):
@@ -196,7 +197,7 @@ def test_index_entries_name_the_batch_that_crosses_the_interval(tmp_path: Path) 
     assert [(int.from_bytes(ts) - NOW_MS, int.from_bytes(o)) for ts, o in entries] == [
         (209, 29),
         (409, 49),
-        (509, 59),  # the last entry is forced
+        (509, 59),  # Closing the segment adds a final entry.
     ]
 
 
@@ -216,7 +217,7 @@ def test_replicated_batches_are_checked_before_any_is_written(tmp_path: Path) ->
     assert stored(log) == good
 
 
-def test_a_follower_may_have_to_begin_with_a_batch_around_the_leaders_log_start(
+def test_follower_restarts_its_log_for_a_batch_that_spans_the_start_offset(
     tmp_path: Path,
 ) -> None:
     log = open_log(tmp_path / "t-0")
@@ -245,7 +246,7 @@ def test_replicated_batches_roll_where_a_leader_rolls(tmp_path: Path) -> None:
         assert (tmp_path / "t-1" / path.name).read_bytes() == path.read_bytes(), path.name
 
 
-def test_epochs_are_noted_with_their_first_batch(tmp_path: Path) -> None:
+def test_leader_epoch_is_checkpointed_with_its_first_batch(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     log.assign_leader_epoch(0)
     append(log, batch(3), epoch=0)
@@ -263,7 +264,7 @@ def test_epochs_are_noted_with_their_first_batch(tmp_path: Path) -> None:
     assert [log.leader_epochs.at(offset) for offset in (0, 2, 3, 8)] == [0, 0, 2, 2]
 
 
-def test_truncation_takes_whole_batches_and_everything_known_of_them(tmp_path: Path) -> None:
+def test_truncation_removes_whole_batches_and_their_derived_state(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=5000, index_interval_bytes=500)
     for n in range(20):
         append(log, batch(5, size=100, timestamp=NOW_MS + n, producer=(7, 0, 5 * n)), epoch=n // 5)
@@ -303,7 +304,7 @@ def test_truncation_under_a_pinned_region_is_noticed(tmp_path: Path) -> None:
     whole.release()
 
 
-def test_a_log_can_begin_anew_elsewhere(tmp_path: Path) -> None:
+def test_full_truncation_restarts_the_log_at_a_new_offset(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=1000)
     fill(log, [400] * 10)
     log.truncate_fully_and_start_at(500)
@@ -315,7 +316,7 @@ def test_a_log_can_begin_anew_elsewhere(tmp_path: Path) -> None:
     assert (log.log_start_offset, log.log_end_offset) == (3, 3)
 
 
-def test_deleting_records_moves_the_start_only(tmp_path: Path) -> None:
+def test_deleting_records_only_advances_the_log_start_offset(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     append(log, batch(10), epoch=1)
     append(log, batch(10), epoch=2)
@@ -346,7 +347,7 @@ def test_a_full_disk_leaves_the_log_as_it_was(tmp_path: Path) -> None:
     assert [h.base_offset for h in headers(stored(log))] == [0, 1, 2, 3]
 
 
-def test_transactions_bound_reads_and_aborted_ones_are_listed(tmp_path: Path) -> None:
+def test_transactions_limit_the_last_stable_offset_and_aborts_are_listed(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=200)
     append(log, batch(2, producer=(1, 0, 0), transactional=True))  # 0, 1
     append(log, batch(2, producer=(2, 0, 0), transactional=True))  # 2, 3
@@ -421,13 +422,13 @@ async def test_a_flush_covers_what_was_appended_before_it(tmp_path: Path) -> Non
     assert log.recovery_point == 12
     fill(log, [1000] * 3)
     log.truncate_to(11)
-    # The cut itself is not durable: recovery must look at the whole segment.
+    # The truncation is not durable yet, so recovery must check the whole segment.
     assert log.recovery_point == log.segments.base_offsets[-1] < 11
     append(log, batch())
     assert await log.flush() == 12
 
 
-async def test_concurrent_flushes_share_and_a_cut_between_is_not_hidden(tmp_path: Path) -> None:
+async def test_concurrent_flushes_return_the_same_recovery_point(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     fill(log, [100] * 5)
     first = log.flush()
@@ -449,7 +450,7 @@ def test_thousands_of_logs_need_few_descriptors(tmp_path: Path) -> None:
         log.close()
 
 
-def test_jitter_makes_segments_roll_early_and_apart(tmp_path: Path) -> None:
+def test_jitter_makes_segments_roll_early_at_different_times(tmp_path: Path) -> None:
     rolled = set()
     for n in range(20):
         log = open_log(
@@ -464,7 +465,7 @@ def test_jitter_makes_segments_roll_early_and_apart(tmp_path: Path) -> None:
     assert len(rolled) > 10
 
 
-def test_indexes_of_old_segments_come_and_go(tmp_path: Path) -> None:
+def test_indexes_of_sealed_segments_are_loaded_on_demand(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=3000, index_interval_bytes=300)
     fill(log, [200] * 200)
     log.close()
@@ -475,7 +476,7 @@ def test_indexes_of_old_segments_come_and_go(tmp_path: Path) -> None:
         assert headers(taken(read))[0].base_offset == offset
 
 
-def test_aborted_transactions_are_sought_only_where_there_are_some(tmp_path: Path) -> None:
+def test_search_for_aborted_transactions_skips_segments_without_any(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0")
     append(log, batch(producer=(1, 0, 0), transactional=True))
     for number in range(20):

@@ -1,4 +1,4 @@
-"""Sequences, duplicates, transactions: the table of what a leader answers (KIP-98)."""
+"""Tests how the leader checks sequence numbers, duplicates and transactions (KIP-98)."""
 
 from itertools import count
 
@@ -29,7 +29,7 @@ def header(
 
 
 class Feed:
-    """Appends what `check` lets pass, at offsets that go on."""
+    """Applies the batches that `check` accepts to a producer state, at increasing offsets."""
 
     def __init__(self) -> None:
         self.states = ProducerStates(1000)
@@ -56,7 +56,7 @@ class Feed:
         return ErrorCode(raised.value.code)
 
 
-def test_the_next_sequence_is_appended_and_the_last_five_are_known() -> None:
+def test_next_sequence_is_accepted_and_the_last_five_batches_are_duplicates() -> None:
     feed = Feed()
     offsets = [feed.send(header(10 * n, 10, ts=n)) for n in range(6)]
     assert offsets == [100, 110, 120, 130, 140, 150]
@@ -68,7 +68,7 @@ def test_the_next_sequence_is_appended_and_the_last_five_are_known() -> None:
     assert feed.send(header(60, 1)) == 160
 
 
-def test_an_unknown_producer_may_start_anywhere() -> None:
+def test_unknown_producer_may_start_with_any_sequence() -> None:
     assert Feed().send(header(5)) == 100
 
 
@@ -84,7 +84,7 @@ def test_sequences_wrap() -> None:
     assert exact.send(header(0)) == 101
 
 
-def test_epochs_fence_and_reset() -> None:
+def test_new_epoch_fences_the_old_one_and_resets_sequences() -> None:
     feed = Feed()
     feed.send(header(0, 3, epoch=1))
     assert feed.refusal(header(3, epoch=0)) == ErrorCode.INVALID_PRODUCER_EPOCH
@@ -109,7 +109,7 @@ def test_a_transaction_bounds_the_stable_offset_until_its_marker_is_committed() 
     assert feed.send(header(2)) == 104
 
 
-def test_a_marker_with_a_bumped_epoch_starts_sequences_anew() -> None:
+def test_marker_with_a_bumped_epoch_resets_sequences() -> None:
     feed = Feed()
     feed.send(header(0, flags=TRANSACTIONAL_BIT))
     feed.put(
@@ -120,7 +120,7 @@ def test_a_marker_with_a_bumped_epoch_starts_sequences_anew() -> None:
     assert feed.send(header(0, epoch=1)) == 102
 
 
-def test_aborted_transactions_note_the_stable_offset_of_their_time() -> None:
+def test_aborted_transaction_records_the_last_stable_offset() -> None:
     feed = Feed()
     control = TRANSACTIONAL_BIT | CONTROL_BIT
     feed.send(header(0, producer=10, flags=TRANSACTIONAL_BIT))
@@ -161,7 +161,7 @@ def test_a_marker_of_version_2_must_have_a_later_epoch_than_the_open_records() -
     feed.put(
         header(-1, epoch=4, flags=CONTROL_BIT | TRANSACTIONAL_BIT), EndTransactionMarker(True, 0)
     )
-    feed.states.check_marker(9, 4, 0, transaction_version=2)  # sent again
+    feed.states.check_marker(9, 4, 0, transaction_version=2)  # A retried marker is accepted.
 
 
 def test_an_emptied_marker_changes_nothing() -> None:
@@ -171,7 +171,7 @@ def test_an_emptied_marker_changes_nothing() -> None:
     assert feed.states.transactions.first_offset(101) == 100
 
 
-def test_silent_producers_expire_unless_inside_a_transaction() -> None:
+def test_idle_producers_expire_unless_in_a_transaction() -> None:
     feed = Feed()
     feed.send(header(0, producer=1, ts=1000))
     feed.send(header(0, producer=2, ts=1500))

@@ -1,4 +1,4 @@
-"""What may go: by start, by size, by age, and never what is not replicated."""
+"""Tests retention by log start offset, size and age, which never passes the high watermark."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ HOUR_MS = 3_600_000
 
 
 def filled(directory: Path, **overrides: object) -> PartitionLog:
-    """Ten segments of one batch each, an hour apart."""
+    """Create a log with ten segments of one batch each, with timestamps an hour apart."""
     policy = {"segment_bytes": 100, "retention_ms": -1, "retention_bytes": -1} | overrides
     log = open_log(directory, **policy)
     for n in range(10):
@@ -19,7 +19,7 @@ def filled(directory: Path, **overrides: object) -> PartitionLog:
     return log
 
 
-async def test_by_age(tmp_path: Path) -> None:
+async def test_retention_by_age(tmp_path: Path) -> None:
     log = filled(tmp_path / "t-0", retention_ms=3 * HOUR_MS, file_delete_delay_ms=1000)
     now = NOW_MS + 9 * HOUR_MS
     assert log.delete_old_segments(now, 100) == 6
@@ -36,7 +36,7 @@ async def test_by_age(tmp_path: Path) -> None:
     assert log.leader_epochs.entries() == [(0, 60)]
 
 
-def test_when_all_is_too_old_an_empty_segment_remains(tmp_path: Path) -> None:
+def test_empty_segment_remains_when_all_segments_expire(tmp_path: Path) -> None:
     log = filled(tmp_path / "t-0", retention_ms=HOUR_MS)
     assert log.delete_old_segments(NOW_MS + 100 * HOUR_MS, 100) == 10
     assert (log.log_start_offset, log.log_end_offset, log.segments.size_bytes) == (100, 100, 0)
@@ -45,7 +45,7 @@ def test_when_all_is_too_old_an_empty_segment_remains(tmp_path: Path) -> None:
     assert append(log, batch()) == 100
 
 
-def test_timestamps_ahead_never_expire_and_missing_ones_go_by_the_file(tmp_path: Path) -> None:
+def test_future_timestamps_do_not_expire_and_missing_ones_use_the_file_time(tmp_path: Path) -> None:
     log = open_log(tmp_path / "t-0", segment_bytes=100, retention_ms=HOUR_MS)
     append(log, batch(timestamp=NOW_MS + 1000 * HOUR_MS))
     append(log, batch(size=100))
@@ -58,7 +58,7 @@ def test_timestamps_ahead_never_expire_and_missing_ones_go_by_the_file(tmp_path:
     assert bare.delete_old_segments(written + 2 * HOUR_MS, 1) == 1
 
 
-def test_by_size(tmp_path: Path) -> None:
+def test_retention_by_size(tmp_path: Path) -> None:
     log = filled(tmp_path / "t-0")
     one = log.segments.size_bytes // 10
     log = filled(tmp_path / "t-1", retention_bytes=4 * one)
@@ -67,13 +67,13 @@ def test_by_size(tmp_path: Path) -> None:
     assert log.delete_old_segments(NOW_MS, 100) == 5
 
 
-def test_nothing_beyond_the_high_watermark(tmp_path: Path) -> None:
+def test_retention_stops_at_the_high_watermark(tmp_path: Path) -> None:
     log = filled(tmp_path / "t-0", retention_ms=1)
     assert log.delete_old_segments(NOW_MS + 100 * HOUR_MS, 35) == 3
     assert log.log_start_offset == 30
 
 
-def test_below_the_log_start_whatever_the_policy(tmp_path: Path) -> None:
+def test_segments_below_the_log_start_are_deleted_under_any_policy(tmp_path: Path) -> None:
     log = filled(tmp_path / "t-0", retention_ms=1, cleanup_policy=frozenset({"compact"}))
     log.advance_log_start(45)
     assert log.delete_old_segments(NOW_MS + 100 * HOUR_MS, 100) == 4

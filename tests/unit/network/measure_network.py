@@ -1,7 +1,8 @@
-"""What the network alone costs: `python tests/unit/network/measure_network.py [asyncio|uvloop]`.
+"""Benchmarks the network layer: `python tests/unit/network/measure_network.py [asyncio|uvloop]`.
 
-A server in a child process answers each frame at once (16 bytes; for a fetch a region of a file),
-while this process blasts frames at it over raw sockets. CPU is the child's, user and system.
+A server in a child process answers each request immediately, with 16 bytes or with a file region.
+This process sends requests over raw sockets. The reported CPU time is the child's user and system
+time.
 """
 
 import asyncio
@@ -26,7 +27,7 @@ ANSWER = b"\0" * 16
 
 
 def child(loop_name: str, report: int, send_path: str) -> None:
-    """Serve until killed; 'c' frames report CPU seconds, 'f' frames answer with a region."""
+    """Serve until killed. The first byte selects a short response, a usage report or a region."""
 
     async def main() -> None:
         disk = LocalDisk()
@@ -56,7 +57,7 @@ def child(loop_name: str, report: int, send_path: str) -> None:
 
 
 def receive(sock: socket.socket, size: int) -> bytes:
-    """Exactly `size` bytes."""
+    """Receive exactly `size` bytes."""
     data = b""
     while len(data) < size:
         piece = sock.recv(size - len(data))
@@ -66,14 +67,14 @@ def receive(sock: socket.socket, size: int) -> bytes:
 
 
 def usage(sock: socket.socket) -> tuple[float, float, int]:
-    """(user, system, RSS KB) of the server."""
+    """Return the server's user CPU time, system CPU time and RSS in KB."""
     sock.sendall(struct.pack(">ib", 1, 99))
     receive(sock, 4)
     return struct.unpack(">ddi", receive(sock, 20))
 
 
 def pipelined(port: int, control: socket.socket, size: int, total: int, window: int) -> str:
-    """Frames of `size` bytes, at most `window` unanswered."""
+    """Measure pipelined requests of `size` bytes, with at most `window` in flight."""
     frame = struct.pack(">i", size) + bytes(size)
     sock = socket.create_connection(("127.0.0.1", port))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -116,7 +117,7 @@ def figures(
     count: int,
     size: int,
 ) -> str:
-    """One line of results."""
+    """Format one line of results."""
     user, system = after[0] - before[0], after[1] - before[1]
     return (
         f"{count / took:9.0f}/s {size / took / 1e6:7.0f} MB/s  us each:"
@@ -126,7 +127,7 @@ def figures(
 
 
 def small(port: int, control: socket.socket, connections: int, rounds: int) -> str:
-    """100-byte frames, one in flight on each of many connections."""
+    """Measure 100-byte requests on many connections, with one in flight per connection."""
     frame = struct.pack(">i", 100) + bytes(100)
     selector = selectors.EpollSelector()
     socks = [socket.create_connection(("127.0.0.1", port)) for _ in range(connections)]
@@ -152,7 +153,7 @@ def small(port: int, control: socket.socket, connections: int, rounds: int) -> s
 
 
 def fetches(port: int, control: socket.socket, size: int, count: int) -> str:
-    """Regions of `size` bytes, one request in flight."""
+    """Measure responses with file regions of `size` bytes, with one request in flight."""
     sock = socket.create_connection(("127.0.0.1", port))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     scratch = bytearray(1 << 20)
@@ -171,7 +172,7 @@ def fetches(port: int, control: socket.socket, size: int, count: int) -> str:
 
 
 def idle(port: int, control: socket.socket, count: int) -> str:
-    """RSS of idle connections."""
+    """Measure the server's memory use per idle connection."""
     before = usage(control)[2]
     socks = [socket.create_connection(("127.0.0.1", port)) for _ in range(count)]
     time.sleep(0.5)
@@ -182,13 +183,13 @@ def idle(port: int, control: socket.socket, count: int) -> str:
 
 
 def say(name: str, result: str) -> None:
-    """One line, at once."""
+    """Print one line of results and flush it."""
     sys.stdout.write(f"{name} {result}\n")
     sys.stdout.flush()
 
 
 def main() -> None:
-    """Run everything on one loop."""
+    """Run all measurements on the selected event loop."""
     loop_name = sys.argv[1] if len(sys.argv) > 1 else "uvloop"
     send_path = sys.argv[2] if len(sys.argv) > 2 else "auto"
     readable, writable = os.pipe()

@@ -1,4 +1,4 @@
-"""Servers that answer with regions of one file, by every path."""
+"""Helpers for testing responses with file regions on every event loop and send path."""
 
 import contextlib
 import random
@@ -26,7 +26,7 @@ every_way = pytest.mark.parametrize(
 async def answering(
     make_parts: Callable[[bytes], Sequence[Part]], send_path: str, **limits: object
 ) -> AsyncIterator[tuple[Server, int]]:
-    """A server that answers each request at once with the parts made for it."""
+    """Run a server that immediately answers each request with the result of `make_parts`."""
 
     def serve(exchange: Exchange, frame: memoryview) -> None:
         exchange.answer(make_parts(bytes(frame)))
@@ -36,7 +36,7 @@ async def answering(
 
 
 class OddFile:
-    """A file to which sendfile does not apply: `descriptor` is None, or one that cannot be sent."""
+    """A file that cannot be used with sendfile, because `descriptor` is None or unsuitable."""
 
     def __init__(self, file: LocalFile, descriptor: int | None) -> None:
         self.file = file

@@ -1,4 +1,4 @@
-"""A server on a real loop, and clients that speak nothing but frames."""
+"""Helpers that run a network server on a real event loop, and clients that send raw frames."""
 
 import asyncio
 import contextlib
@@ -26,7 +26,7 @@ OTHER = b"\0\1"
 
 
 def run(loop_name: str, main: Coroutine[object, object, None]) -> None:
-    """Run to the end on the loop of that name, at most 60 s."""
+    """Run `main` on the named event loop, with a timeout of 60 seconds."""
 
     async def bounded() -> None:
         async with asyncio.timeout(60):
@@ -37,7 +37,7 @@ def run(loop_name: str, main: Coroutine[object, object, None]) -> None:
 
 
 def framed(body: bytes) -> bytes:
-    """A request, or an answer, as it is on the wire."""
+    """Add the size prefix to a request or response body."""
     return struct.pack(">i", len(body)) + body
 
 
@@ -45,7 +45,7 @@ def framed(body: bytes) -> bytes:
 async def serving(
     serve: Callable[[Exchange, memoryview], None], **limits: object
 ) -> AsyncIterator[tuple[Server, int]]:
-    """A server on a free port of 127.0.0.1; at the end nothing of it is left."""
+    """Run a server on a free port of 127.0.0.1, and check on exit that it released everything."""
     server = Server(NetworkLimits(**limits), serve)  # type: ignore[arg-type]
     port = await server.listen("PLAINTEXT", "127.0.0.1", 0)
     try:
@@ -60,18 +60,18 @@ async def serving(
 
 
 class Client:
-    """A raw socket driven by the running loop."""
+    """A client that uses a raw socket on the running event loop."""
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock
         self.loop = asyncio.get_running_loop()
 
     async def send(self, data: bytes) -> None:
-        """Everything, as it is."""
+        """Send `data` without adding a size prefix."""
         await self.loop.sock_sendall(self.sock, data)
 
     async def receive(self, size: int) -> bytes:
-        """Exactly `size` bytes."""
+        """Receive exactly `size` bytes."""
         data = bytearray()
         while len(data) < size:
             piece = await self.loop.sock_recv(self.sock, min(size - len(data), 1 << 20))
@@ -80,17 +80,17 @@ class Client:
         return bytes(data)
 
     async def answer(self) -> bytes:
-        """The body of the next answer."""
+        """Receive the next response and return its body."""
         (size,) = struct.unpack(">i", await self.receive(4))
         return await self.receive(size)
 
     async def ask(self, body: bytes) -> bytes:
-        """One request, its answer."""
+        """Send one request and return the body of its response."""
         await self.send(framed(body))
         return await self.answer()
 
     async def is_silent(self) -> bool:
-        """Give the server many turns of the loop; True if nothing comes from it meanwhile."""
+        """Let the event loop run briefly, and return True if the server sent nothing."""
         await turns()
         try:
             return not self.sock.recv(1, socket.MSG_PEEK)
@@ -98,7 +98,7 @@ class Client:
             return True
 
     async def read_to_the_end(self) -> bytes:
-        """What comes until the server closes or resets the connection."""
+        """Return all data received until the server closes or resets the connection."""
         data = bytearray()
         with contextlib.suppress(ConnectionResetError):
             while piece := await self.loop.sock_recv(self.sock, 1 << 20):
@@ -113,7 +113,7 @@ class Client:
 
 @contextlib.asynccontextmanager
 async def client(port: int, host: str = "127.0.0.1", buffers: int = 0) -> AsyncIterator[Client]:
-    """Connect; `buffers` sets the socket's own, so that a slow reader is slow at once."""
+    """Connect a client. `buffers` sets its receive buffer size, to model a slow reader."""
     sock = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -127,16 +127,16 @@ async def client(port: int, host: str = "127.0.0.1", buffers: int = 0) -> AsyncI
 
 
 async def turns(count: int = 20) -> None:
-    """Let the loop go on for a while, for what should not happen to have its chance."""
+    """Let the event loop run briefly, so that an unwanted event has a chance to happen."""
     for _ in range(count):
         await asyncio.sleep(0.001)
 
 
 def rss_bytes() -> int:
-    """What this process has in memory now."""
+    """Return the resident memory of this process in bytes."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def descriptors() -> int:
-    """Open file descriptors of this process."""
+    """Return the number of open file descriptors of this process."""
     return sum(1 for _ in Path("/proc/self/fd").iterdir())

@@ -1,4 +1,4 @@
-"""Taking connections out of the kernel's queue."""
+"""Tests accepting connections from the kernel's queue."""
 
 import socket
 from contextlib import ExitStack
@@ -9,7 +9,7 @@ from minikafka.runtime.tasks import yield_to_loop
 
 
 @on_both_loops
-def test_a_few_turns_are_enough_for_many_connections(loop_name: str) -> None:
+def test_many_connections_are_accepted_in_few_loop_iterations(loop_name: str) -> None:
     async def main() -> None:
         async with serving(lambda exchange, frame: exchange.no_answer()) as (server, port):
             with ExitStack() as stack:

@@ -1,4 +1,4 @@
-"""Connections that are too many, or too fast, wait for their turn and are then served."""
+"""Tests that connections over a count or rate limit wait and are then served."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ def echo(exchange: Exchange, frame: memoryview) -> None:
 
 
 @on_both_loops
-def test_rate_holds_connections_up(loop_name: str) -> None:
+def test_connection_rate_limit_delays_connections(loop_name: str) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
         limits = {
@@ -34,7 +34,7 @@ def test_rate_holds_connections_up(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_a_higher_limit_lets_those_in_who_wait(loop_name: str) -> None:
+def test_raising_max_connections_admits_waiting_connections(loop_name: str) -> None:
     async def main() -> None:
         async with serving(echo, max_connections=1) as (server, port), client(port) as first:
             assert await first.ask(b"1") == b"1"
@@ -51,7 +51,7 @@ def test_a_higher_limit_lets_those_in_who_wait(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_the_longest_idle_goes_when_brokers_connect(loop_name: str) -> None:
+def test_inter_broker_connection_evicts_the_longest_idle_client(loop_name: str) -> None:
     async def main() -> None:
         limits = {"max_connections": 2, "inter_broker_listener": "BROKERS"}
         async with serving(echo, **limits) as (server, port):
@@ -72,7 +72,7 @@ def test_the_longest_idle_goes_when_brokers_connect(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_an_address_that_is_too_fast_is_closed_after_its_time(loop_name: str) -> None:
+def test_connection_over_the_ip_rate_is_closed_after_a_delay(loop_name: str) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
         limits = {"quota_sample_ms": 50, "quota_sample_count": 2}

@@ -1,4 +1,4 @@
-"""Who gets in: limits on connections, in numbers and by time, without a network."""
+"""Tests the connection count and rate limits, without using the network."""
 
 import pytest
 
@@ -15,8 +15,8 @@ def quotas(**limits: object) -> ConnectionQuotas:
     return made
 
 
-def times_let_in(limit: int, count: int) -> list[int]:
-    """When connections get in that come one behind the other, each at once after the last."""
+def admission_times(limit: int, count: int) -> list[int]:
+    """Return the admission times of connections that arrive one directly after the other."""
     rate, now_ms, found = ConnectionRate(11, 1000), 5_000, []
     for _ in range(count):
         rate.record(now_ms)
@@ -25,16 +25,18 @@ def times_let_in(limit: int, count: int) -> list[int]:
     return found
 
 
-def test_rate_is_that_of_kafka() -> None:
-    """As measured with Apache Kafka 4.3 and two a second: 20 at once, and again when the sample
-    that has them is forgotten."""
-    times = times_let_in(2, 36)
+def test_connection_rate_matches_kafka() -> None:
+    """With a limit of two per second, Apache Kafka 4.3 admits a burst of 20 connections.
+
+    It admits another burst when the sample that holds the first burst expires.
+    """
+    times = admission_times(2, 36)
     assert times[:20] == [0] * 20
     assert times[20:32] == [500, *range(1000, 12_000, 1000)]
     assert times[32:] == [11_000] * 4
 
 
-def test_both_rates_are_waited_for() -> None:
+def test_broker_and_listener_rates_both_apply() -> None:
     made = quotas(
         max_connection_creation_rate=3,
         listeners={CLIENTS: ListenerLimits(UNLIMITED, 1)},
@@ -66,7 +68,7 @@ def test_the_only_listener_is_not_protected() -> None:
     assert not made.has_slot(BROKERS)
 
 
-def test_rate_of_an_address() -> None:
+def test_connection_rate_per_ip() -> None:
     made = quotas()
     made.ip_rates, made.default_ip_rate = {"10.0.0.1": 2}, 1
     for ip, limit in (("10.0.0.1", 2), ("10.0.0.2", 1)):
@@ -77,12 +79,12 @@ def test_rate_of_an_address() -> None:
         assert refusal.delay_ms == 1000 / limit
         assert made.by_ip[ip] == 10 * limit
         assert made.admit(CLIENTS, ip, 10_000) is not None
-        # Refused ones do not count.
+        # Rejected connections do not count towards the rate.
         assert made.admit(CLIENTS, ip, 11_000) is None
 
 
 @pytest.mark.parametrize("ip", ["10.0.0.1", "10.0.0.2"])
-def test_number_for_an_address(ip: str) -> None:
+def test_max_connections_per_ip(ip: str) -> None:
     made = quotas(max_connections_per_ip=1, max_connections_per_ip_overrides={"10.0.0.2": 2})
     allowed = 1 if ip == "10.0.0.1" else 2
     for _ in range(allowed):

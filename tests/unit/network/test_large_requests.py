@@ -1,4 +1,4 @@
-"""Large requests are served whole and in their turn, wherever the reads end."""
+"""Tests that large requests are processed completely and in order, however reads split them."""
 
 from random import Random
 
@@ -43,7 +43,7 @@ async def test_large_and_small_requests_in_any_order(seed):
     wire.cut()
 
 
-async def test_a_read_as_long_as_the_request_before_may_hold_only_a_part_of_the_next():
+async def test_request_longer_than_the_previous_one_is_received_completely():
     served = []
 
     def serve(exchange, frame):

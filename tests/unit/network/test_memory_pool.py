@@ -1,4 +1,4 @@
-"""The budget of request buffers: who gets memory, who waits, who is next."""
+"""Tests how the memory pool grants request memory and queues the connections that must wait."""
 
 from minikafka.server.network.memory_pool import MemoryPool, RequestBuffer
 
@@ -7,7 +7,7 @@ MIB = 1 << 20
 
 
 class Owner:
-    """A connection as the memory sees it."""
+    """A stand-in for a connection that holds a buffer from the pool."""
 
     def __init__(self, memory: MemoryPool, size: int, head: bytes = b"head") -> None:
         self.memory = memory
@@ -15,7 +15,7 @@ class Owner:
         self.waits = False
 
     def fill(self) -> None:
-        """All bytes that were granted arrive; ask for more."""
+        """Simulate the arrival of all granted bytes, and request more if needed."""
         self.buffer.filled = self.buffer.granted
         if self.buffer.filled < self.buffer.size:
             self.waits = not self.memory.grow(self, self.buffer)
@@ -32,7 +32,7 @@ class Owner:
         self.memory.free(self, self.buffer)
 
 
-def test_small_frames_get_their_size_at_once() -> None:
+def test_small_request_is_granted_its_full_size() -> None:
     memory = MemoryPool(64 * MIB, MIB)
     owner = Owner(memory, 20 * KIB, b"abc")
     assert owner.buffer.granted == 20 * KIB
@@ -44,7 +44,7 @@ def test_small_frames_get_their_size_at_once() -> None:
     assert memory.held_bytes == 0
 
 
-def test_a_large_frame_is_granted_what_arrives_times_four() -> None:
+def test_large_request_is_granted_four_times_the_received_bytes() -> None:
     memory = MemoryPool(512 * MIB, 200 * MIB)
     owner = Owner(memory, 100 * MIB)
     assert memory.held_bytes == 4
@@ -58,7 +58,7 @@ def test_a_large_frame_is_granted_what_arrives_times_four() -> None:
     assert memory.used_bytes == 0, "a large mapping is given back"
 
 
-def test_a_used_mapping_serves_the_next_frame_of_its_size() -> None:
+def test_spare_mapping_is_reused_for_a_similar_request() -> None:
     memory = MemoryPool(64 * MIB, MIB)
     first = Owner(memory, 1_000_100)
     first.fill_all()
@@ -75,7 +75,7 @@ def test_a_used_mapping_serves_the_next_frame_of_its_size() -> None:
     assert memory.used_bytes == 0
 
 
-def test_spares_make_way_for_requests() -> None:
+def test_spare_mappings_are_dropped_when_requests_need_memory() -> None:
     memory = MemoryPool(4 * MIB, 2 * MIB)
     spare = Owner(memory, MIB)
     spare.fill_all()
@@ -87,7 +87,7 @@ def test_spares_make_way_for_requests() -> None:
         owner.finish()
 
 
-def test_the_first_in_line_overdraws_the_second_waits() -> None:
+def test_only_one_connection_may_exceed_the_shared_budget() -> None:
     memory = MemoryPool(4 * MIB, 2 * MIB)
     owners = [Owner(memory, 2 * MIB) for _ in range(6)]
     for _ in range(10):
@@ -101,7 +101,7 @@ def test_the_first_in_line_overdraws_the_second_waits() -> None:
     assert len(done) + len(waiting) == 6
     assert memory.is_short
     assert len(memory.scratch) == 4 * KIB
-    # As each is served, the next one comes through: nobody is locked out.
+    # Each finished request lets the next one proceed, so there is no deadlock.
     while waiting:
         done.pop().finish()
         for owner in waiting:
@@ -117,7 +117,7 @@ def test_the_first_in_line_overdraws_the_second_waits() -> None:
     assert len(memory.scratch) == 256 * KIB
 
 
-def test_nobody_overtakes_a_large_request_in_line() -> None:
+def test_small_request_waits_behind_a_large_one() -> None:
     memory = MemoryPool(3 * MIB, 2 * MIB)
     hog = Owner(memory, 2 * MIB)
     hog.fill_all()
@@ -138,7 +138,7 @@ def test_nobody_overtakes_a_large_request_in_line() -> None:
     small.finish()
 
 
-def test_a_closed_connection_leaves_the_line_and_lets_others_pass() -> None:
+def test_closed_connection_is_removed_from_the_wait_queue() -> None:
     memory = MemoryPool(2 * MIB, 2 * MIB)
     overdrawing = Owner(memory, 2 * MIB)
     overdrawing.fill()
@@ -156,7 +156,7 @@ def test_a_closed_connection_leaves_the_line_and_lets_others_pass() -> None:
     assert memory.held_bytes == 0
 
 
-def test_who_leaves_is_not_granted_what_it_waited_for() -> None:
+def test_closed_connection_is_not_granted_memory() -> None:
     memory = MemoryPool(2 * MIB, MIB)
     hog = Owner(memory, MIB)
     hog.fill_all()
@@ -167,7 +167,7 @@ def test_who_leaves_is_not_granted_what_it_waited_for() -> None:
     leaver = Owner(memory, MIB)
     leaver.fill()
     assert leaver.waits
-    # Its own bytes, given back, would be enough for it: it must be out of the line by then.
+    # Freeing its own bytes would satisfy its request, so it must leave the queue first.
     hog.buffer.charged += leaver.buffer.charged
     memory.charge(leaver.buffer.charged)
     leaver.finish()
@@ -178,7 +178,7 @@ def test_who_leaves_is_not_granted_what_it_waited_for() -> None:
     assert memory.held_bytes == 0
 
 
-def test_bytes_already_read_are_charged_and_narrow_the_reads() -> None:
+def test_exceeding_the_budget_shrinks_the_scratch_buffer() -> None:
     memory = MemoryPool(2 * MIB, MIB)
     memory.charge(MIB)
     assert len(memory.scratch) == 256 * KIB

@@ -1,4 +1,4 @@
-"""What a connection does when its transport takes bytes again."""
+"""Tests the behavior of a connection when its transport resumes writing."""
 
 import asyncio
 from pathlib import Path
@@ -15,8 +15,8 @@ from minikafka.server.network.server import Server
 MIB = 1 << 20
 
 
-def test_nothing_is_written_or_closed_within_the_call_that_resumes_writing(tmp_path: Path) -> None:
-    """asyncio's own transport takes the end of a connection within that call for two ends."""
+def test_resume_writing_defers_writes_and_closes(tmp_path: Path) -> None:
+    """asyncio's transport would close twice if the connection were closed inside that callback."""
     disk = LocalDisk()
     file = disk.open(str(tmp_path / "data.log"))
     file.append([bytes(MIB)])

@@ -1,4 +1,4 @@
-"""A transport without a network: bytes go in where and as a test cuts them."""
+"""An in-memory transport that lets a test control exactly how the incoming bytes are split."""
 
 import asyncio
 from typing import Any
@@ -8,7 +8,7 @@ from minikafka.server.network.server import Server
 
 
 class Wire(asyncio.Transport):
-    """One connection of `server`, driven by hand. Like a loop it reads only while not paused."""
+    """A manually driven connection to `server`. Like an event loop, it reads only if not paused."""
 
     def __init__(self, server: Server) -> None:
         super().__init__()
@@ -20,12 +20,12 @@ class Wire(asyncio.Transport):
         self.connection.connection_made(self)
 
     def feed(self, data: bytes) -> None:
-        """Bytes arrive, in one piece if the connection takes them so."""
+        """Deliver `data` to the connection, in one read if its buffer is large enough."""
         self.inbox += data
         self.read()
 
     def read(self) -> None:
-        """Hand over what has arrived."""
+        """Pass the pending bytes to the connection until it pauses reading."""
         while self.inbox and not self.paused and not self.closing:
             buffer = self.connection.get_buffer(-1)
             assert len(buffer) > 0, "nowhere to read to, and reading is not paused"
@@ -36,7 +36,7 @@ class Wire(asyncio.Transport):
             self.connection.buffer_updated(size)
 
     def cut(self) -> None:
-        """The connection is lost, now."""
+        """Simulate an immediate loss of the connection."""
         if not self.closing:
             self.closing = True
             self.connection.connection_lost(None)
@@ -66,7 +66,7 @@ class Wire(asyncio.Transport):
         return 0
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Nothing is ever buffered."""
+        """Do nothing, because this transport never buffers."""
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return {"peername": ("10.0.0.1", 1), "sockname": ("10.0.0.2", 9092)}.get(name, default)

@@ -1,4 +1,4 @@
-"""Batches and records made byte by byte, wrong ones too."""
+"""Builds valid and invalid batches and records byte by byte, independently of the real encoder."""
 
 import struct
 import zlib
@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from minikafka.records.crc import crc32c
 
 WALL_MS = 1_760_000_000_000
-"""The test's now; batches carry it unless they say otherwise."""
+"""The current time in these tests, and the default timestamp of batches."""
 
 
 def unsigned(number: int) -> bytes:
@@ -20,7 +20,7 @@ def unsigned(number: int) -> bytes:
 
 
 def varint(number: int) -> bytes:
-    """Zig-zag, of an int32 or int64."""
+    """Encode an int32 or int64 as a zig-zag varint."""
     return unsigned(((number << 1) ^ (number >> 63)) & (1 << 64) - 1)
 
 
@@ -40,7 +40,7 @@ def record(
     length: int | None = None,
     tail: bytes = b"",
 ) -> bytes:
-    """One record; `length` and `header_count` may lie."""
+    """Encode one record. `length` and `header_count` override the correct values."""
     fields = [bytes((attributes,)), varint(delta), varint(index), field(key), field(value)]
     fields.append(varint(len(headers) if header_count is None else header_count))
     fields += [field(name) + field(content) for name, content in headers]
@@ -48,7 +48,7 @@ def record(
 
 
 def sized(body: bytes, length: int | None = None) -> bytes:
-    """What follows a record's length, behind it."""
+    """Prefix the fields of a record with their length, or with `length` if given."""
     return varint(len(body) if length is None else length) + body
 
 
@@ -70,7 +70,7 @@ def batch(
     producer_epoch: int = -1,
     base_sequence: int = -1,
 ) -> bytes:
-    """One batch; what is not given is honest."""
+    """Encode one batch. Header fields that are not given get their correct values."""
     records = records or [record()]
     body = b"".join(records) if body is None else body
     count = len(records) if count is None else count
@@ -94,5 +94,5 @@ def gzip(body: bytes) -> bytes:
 
 
 def gzipped(records: Sequence[bytes] = (), *, attributes: int = 1, **more: object) -> bytes:
-    """A gzip batch."""
+    """Encode a gzip-compressed batch."""
     return batch(records, compress=gzip, attributes=attributes, **more)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""The header of a batch, and what a leader writes into it."""
+"""Tests reading a batch header, and the fields that the leader writes into it."""
 
 import pytest
 from unit.records.raw import WALL_MS, batch, record
@@ -98,7 +98,7 @@ def test_the_crc_covers_attributes_to_the_end() -> None:
         assert has_valid_crc(changed)
 
 
-def test_walk_yields_each_batch_and_stops_at_a_cut_one() -> None:
+def test_walk_yields_each_batch_and_stops_at_a_truncated_one() -> None:
     second = batch([record(0), record(1)], base_offset=9)
     both = SENT + second
     expected = [(0, read_header(SENT)), (len(SENT), read_header(second))]
@@ -112,7 +112,7 @@ def test_walk_yields_each_batch_and_stops_at_a_cut_one() -> None:
 @pytest.mark.parametrize(
     "wrong", [batch(magic=1), batch(magic=3), batch(length=48), batch(length=-1)]
 )
-def test_walk_refuses_what_is_no_v2_batch(wrong: bytes) -> None:
+def test_walk_rejects_invalid_batch_headers(wrong: bytes) -> None:
     steps = walk(SENT + wrong)
     assert next(steps)[0] == 0
     with pytest.raises(CorruptRecordError, match=f"at byte {len(SENT)}") as caught:

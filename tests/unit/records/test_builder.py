@@ -1,4 +1,4 @@
-"""Batches as we write them, and records as we read them."""
+"""Tests building batches and decoding their records."""
 
 import pytest
 from unit.records.raw import WALL_MS, batch, gzip, record, sized
@@ -61,7 +61,7 @@ def test_every_header_field_can_be_set() -> None:
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-def test_what_was_written_is_read(codec: Codec) -> None:
+def test_records_round_trip_through_every_codec(codec: Codec) -> None:
     built = build_batch(FIELDS, base_offset=50, codec=codec)
     assert read_header(built).max_timestamp == WALL_MS + 100_000
     assert decode_records(memoryview(built)) == [
@@ -107,7 +107,7 @@ def test_timestamps_wrap_as_in_java() -> None:
     )
 
 
-def test_header_keys_that_are_no_utf8() -> None:
+def test_invalid_utf8_in_header_keys_is_replaced() -> None:
     assert decode_records(batch([record(headers=[(b"a\xff", None)])]))[0].headers == (
         ("a\ufffd", None),
     )
@@ -134,7 +134,7 @@ CORRUPT = {
 
 
 @pytest.mark.parametrize("wrong", CORRUPT.values(), ids=CORRUPT)
-def test_corrupt(wrong: bytes) -> None:
+def test_corrupt_batch_is_rejected(wrong: bytes) -> None:
     with pytest.raises(CorruptRecordError):
         decode_records(wrong)
 

@@ -1,4 +1,4 @@
-"""The framings of the five codecs: what Kafka reads, what it refuses, what it writes."""
+"""Tests that the codecs accept, reject and write the same framings as Kafka."""
 
 import struct
 import sys
@@ -19,7 +19,7 @@ from minikafka.records.errors import (
 
 SMALL = b"hello world hello world"
 LARGE = b"".join(b"%d" % (n * 7919) * 20 for n in range(10_000))
-"""More than a block of any codec."""
+"""Data that is larger than one block of any codec."""
 CONTENTS = pytest.mark.parametrize("content", [SMALL, LARGE], ids=["small", "large"])
 ALL = pytest.mark.parametrize("codec", list(Codec))
 
@@ -126,7 +126,7 @@ REFUSED: dict[str, tuple[Codec, Framing]] = {
 
 @CONTENTS
 @pytest.mark.parametrize(("codec", "framing"), READ.values(), ids=READ)
-def test_read(codec: Codec, framing: Framing, content: bytes) -> None:
+def test_accepted_framing_is_decompressed(codec: Codec, framing: Framing, content: bytes) -> None:
     assert decompress(codec, memoryview(framing(content)), len(content)) == content
 
 
@@ -139,7 +139,7 @@ def test_the_limit_holds_in_every_framing(codec: Codec, framing: Framing, conten
 
 @CONTENTS
 @pytest.mark.parametrize(("codec", "framing"), REFUSED.values(), ids=REFUSED)
-def test_refused(codec: Codec, framing: Framing, content: bytes) -> None:
+def test_invalid_framing_is_rejected(codec: Codec, framing: Framing, content: bytes) -> None:
     with pytest.raises(CorruptRecordError) as caught:
         decompress(codec, framing(content), 1 << 30)
     assert caught.value.code == ErrorCode.CORRUPT_MESSAGE
@@ -153,7 +153,7 @@ def test_round_trip(codec: Codec, content: bytes) -> None:
 
 
 @ALL
-def test_any_buffer_will_do(codec: Codec) -> None:
+def test_any_buffer_type_is_accepted(codec: Codec) -> None:
     for buffer in (bytearray(SMALL), memoryview(b"--" + SMALL)[2:]):
         assert decompress(codec, bytearray(compress(codec, buffer)), 100) == SMALL
 
@@ -175,13 +175,13 @@ def test_written_framings() -> None:
 
 
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
-def test_a_bomb_does_not_grow(codec: Codec) -> None:
+def test_decompression_bomb_hits_the_limit(codec: Codec) -> None:
     bomb = compress(codec, bytes(32 << 20))
     with pytest.raises(DecompressionLimitError, match="100000 bytes"):
         decompress(codec, bomb, 100_000)
 
 
-def test_a_snappy_block_that_claims_too_much() -> None:
+def test_snappy_block_with_a_huge_declared_size_hits_the_limit() -> None:
     with pytest.raises(DecompressionLimitError):
         decompress(Codec.SNAPPY, b"\xff\xff\xff\xff\x0f" + b"aa", 1 << 20)
 

@@ -1,4 +1,4 @@
-"""Control records: Kafka's own bytes for them."""
+"""Tests that control records are encoded with the same bytes as in Kafka."""
 
 import pytest
 from unit.records.raw import WALL_MS
@@ -64,7 +64,7 @@ def test_keys(control_type: int) -> None:
 
 
 @pytest.mark.parametrize("control_type", [*list(ControlType)[2:], 77])
-def test_other_types_end_no_transaction(control_type: int) -> None:
+def test_other_control_types_are_not_transaction_markers(control_type: int) -> None:
     assert decode_end_transaction(encode_control_key(control_type), b"") is None
 
 
@@ -72,6 +72,6 @@ def test_other_types_end_no_transaction(control_type: int) -> None:
     ("key", "value"),
     [(None, bytes(6)), (b"\x00\x00\x00", bytes(6)), (bytes(4), None), (bytes(4), bytes(5))],
 )
-def test_broken(key: bytes | None, value: bytes | None) -> None:
+def test_truncated_marker_is_rejected(key: bytes | None, value: bytes | None) -> None:
     with pytest.raises(CorruptRecordError):
         decode_end_transaction(key, value)

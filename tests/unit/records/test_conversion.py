@@ -1,4 +1,4 @@
-"""Batches that a topic stores in another codec than the producer chose."""
+"""Tests recompressing a batch when the topic's codec differs from the producer's."""
 
 import pytest
 from unit.records.raw import WALL_MS, batch, gzip, gzipped, record, sized, varint
@@ -46,7 +46,7 @@ def test_every_codec_into_every_other(sent: int, codec: str) -> None:
     assert has_valid_crc(stored)
 
 
-def test_offsets_are_numbered_anew() -> None:
+def test_offset_deltas_are_renumbered() -> None:
     stored, _ = convert(gzipped([record(5), record(0), record(9)]), "uncompressed")
     assert stored[61:] == b"".join(record(index) for index in range(3))
 
@@ -58,7 +58,7 @@ def test_the_first_timestamp_becomes_the_base() -> None:
     assert stored[61:] == record(0) + record(1, delta=-2)
 
 
-def test_more_records_than_one_byte_counts() -> None:
+def test_offset_deltas_wider_than_one_byte_are_converted() -> None:
     records = [record(index, delta=index % 100) for index in range(300)]
     stored, _ = convert(gzipped(records), "uncompressed")
     assert stored[61:] == b"".join(records)
@@ -66,7 +66,7 @@ def test_more_records_than_one_byte_counts() -> None:
     assert stored[61:] == b"".join(records)
 
 
-def test_unknown_attributes_and_the_delete_horizon_go() -> None:
+def test_unknown_attributes_and_the_delete_horizon_are_cleared() -> None:
     sent = batch(attributes=0x7FC0)
     _, header = convert(sent, "gzip")
     assert header.attributes == 1
@@ -74,7 +74,7 @@ def test_unknown_attributes_and_the_delete_horizon_go() -> None:
     assert header.attributes == 0
 
 
-def test_transactional_stays() -> None:
+def test_transactional_flag_is_preserved() -> None:
     sent = batch(attributes=0x10, producer_id=7, producer_epoch=0, base_sequence=0)
     _, header = convert(sent, "gzip")
     assert header.attributes == 0x11
@@ -88,14 +88,14 @@ def test_log_append_time() -> None:
     assert stored[61:] == record(0) + record(1, delta=-2)
 
 
-def test_log_append_time_of_the_producer_becomes_each_records_own() -> None:
+def test_producers_log_append_time_becomes_each_records_timestamp() -> None:
     sent = batch([record(0, delta=5), record(1, delta=3)], attributes=8, max_timestamp=WALL_MS + 50)
     stored, header = convert(sent, "gzip")
     assert (header.timestamp_type, header.max_timestamp) == (0, WALL_MS + 50)
     assert {each.timestamp for each in decode_records(stored)} == {WALL_MS + 50}
 
 
-def test_no_timestamp_stays_none() -> None:
+def test_missing_timestamp_is_preserved() -> None:
     _, header = convert(batch(base_timestamp=-1), "gzip")
     assert (header.base_timestamp, header.max_timestamp) == (-1, -1)
 
@@ -111,7 +111,9 @@ REFUSED = {
 
 @pytest.mark.parametrize("payload", REFUSED.values(), ids=REFUSED)
 @pytest.mark.parametrize("timestamp_type", ["CreateTime", "LogAppendTime"])
-def test_what_kafka_stores_but_does_not_write(payload: bytes, timestamp_type: str) -> None:
+def test_batches_that_kafka_cannot_rebuild_are_rejected(
+    payload: bytes, timestamp_type: str
+) -> None:
     with pytest.raises(InvalidRecordsError) as caught:
         convert(payload, "gzip", timestamp_type=timestamp_type)
     assert caught.value.code == ErrorCode.UNKNOWN_SERVER_ERROR
@@ -132,7 +134,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("records", MALFORMED.values(), ids=MALFORMED)
-def test_here_records_must_fill_their_length(records: list[bytes]) -> None:
+def test_wrong_record_lengths_are_rejected_during_conversion(records: list[bytes]) -> None:
     with pytest.raises(InvalidRecordsError) as caught:
         convert(gzipped(records), "uncompressed")
     assert caught.value.code == ErrorCode.INVALID_RECORD

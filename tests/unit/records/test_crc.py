@@ -1,4 +1,4 @@
-"""CRC-32C, and what its import does not cost."""
+"""Tests the CRC-32C function, and that importing it does not load slow modules."""
 
 import subprocess
 import sys
@@ -8,11 +8,11 @@ from minikafka.records.crc import crc32c, load_extension, load_package
 CHECK = b"123456789"
 
 
-def test_it_is_castagnoli() -> None:
+def test_checksum_is_crc32c() -> None:
     assert crc32c(CHECK) == 0xE3069283
 
 
-def test_it_continues_and_takes_any_buffer() -> None:
+def test_checksum_is_incremental_and_accepts_any_buffer() -> None:
     view = memoryview(bytearray(b"--" + CHECK))[2:]
     assert crc32c(view[4:], crc32c(view[:4])) == 0xE3069283
 

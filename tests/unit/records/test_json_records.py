@@ -1,4 +1,4 @@
-"""Records as JSON, both ways."""
+"""Tests converting records to and from JSON."""
 
 import json
 
@@ -13,7 +13,7 @@ HEADERS = st.lists(st.tuples(st.text(), DATA), max_size=3).map(tuple)
 
 
 @given(key=DATA, value=DATA, headers=HEADERS)
-def test_what_is_written_is_read_back(
+def test_records_round_trip_through_json(
     key: bytes | None, value: bytes | None, headers: tuple[tuple[str, bytes | None], ...]
 ) -> None:
     text = record_json("t", 1, 5, 1760000000000, key, value, headers)
@@ -23,18 +23,18 @@ def test_what_is_written_is_read_back(
     )
 
 
-def test_bytes_that_are_no_text_are_base64() -> None:
+def test_non_utf8_bytes_are_written_as_base64() -> None:
     shown = json.loads(record_json("t", 0, 0, 0, b"\xff\xfe", b"text", ()))
     assert shown["key"] == {"base64": "//4="}
     assert shown["value"] == "text"
 
 
-def test_little_has_to_be_said() -> None:
+def test_all_fields_are_optional() -> None:
     assert parse_record(b'{"value": "v"}') == Line(b"v")
     assert parse_record(b'{"headers": {"a": "1"}}') == Line(None, None, (("a", b"1"),))
 
 
-def test_another_encoding_is_named() -> None:
+def test_utf16_input_is_named_in_the_error() -> None:
     with pytest.raises(ValueError, match="UTF-16"):
         parse_record('{"value": "v"}'.encode("utf-16"))
 
@@ -55,6 +55,6 @@ def test_another_encoding_is_named() -> None:
         b'{"headers": "a"}',
     ],
 )
-def test_what_is_no_record_is_refused(text: bytes) -> None:
-    with pytest.raises(ValueError):  # many texts, one kind
+def test_invalid_line_is_rejected(text: bytes) -> None:
+    with pytest.raises(ValueError):  # The messages vary, but the exception type is the same.
         parse_record(text)

@@ -1,4 +1,4 @@
-"""What must be true of a produce payload before anybody looks at the partition."""
+"""Tests the checks on a produce payload that run before the partition is looked up."""
 
 import struct
 
@@ -38,7 +38,7 @@ REFUSED = {
         f"length {length}": (with_length(length, 56), CORRUPT, too_small(length))
         for length in (-(2**31), -1, 0, 13)
     },
-    # Kafka answers -1 to the shorter half of these, for its request handler reads past their end.
+    # For the shorter lengths, Kafka reads past the end and returns UNKNOWN_SERVER_ERROR.
     **{
         f"length {n} below a header": (with_length(n, n), CORRUPT, "") for n in (14, 20, 38, 39, 48)
     },
@@ -49,7 +49,9 @@ REFUSED = {
 
 @pytest.mark.parametrize(("payload", "code", "message"), REFUSED.values(), ids=REFUSED)
 @pytest.mark.parametrize("version", [3, 12])
-def test_refused(payload: bytes | None, code: ErrorCode, message: str, version: int) -> None:
+def test_invalid_payload_is_rejected(
+    payload: bytes | None, code: ErrorCode, message: str, version: int
+) -> None:
     records = None if payload is None else memoryview(bytearray(payload))
     with pytest.raises(InvalidRecordsError) as caught:
         require_one_batch(records, version)
@@ -70,7 +72,7 @@ DROPPED_TAILS = {
 
 
 @pytest.mark.parametrize("tail", DROPPED_TAILS.values(), ids=DROPPED_TAILS)
-def test_a_tail_that_is_no_whole_batch_is_dropped(tail: bytes) -> None:
+def test_truncated_trailing_batch_is_dropped(tail: bytes) -> None:
     payload = memoryview(bytearray(GOOD + tail))
     kept = require_one_batch(payload, 12)
     assert kept == GOOD
@@ -80,19 +82,19 @@ def test_a_tail_that_is_no_whole_batch_is_dropped(tail: bytes) -> None:
 
 @pytest.mark.parametrize("version", [3, 4, 5, 6])
 @pytest.mark.parametrize("tail", [b"", GOOD, bytes(30)])
-def test_zstd_needs_produce_7_and_is_noticed_before_what_follows(version: int, tail: bytes) -> None:
+def test_zstd_is_rejected_before_produce_v7(version: int, tail: bytes) -> None:
     with pytest.raises(InvalidRecordsError) as caught:
         require_one_batch(memoryview(bytearray(batch(attributes=4, crc=1) + tail)), version)
     assert caught.value.code == ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
     assert caught.value.before_log
 
 
-def test_zstd_from_produce_7_on() -> None:
+def test_zstd_is_accepted_from_produce_v7() -> None:
     zstd = batch(attributes=4)
     assert require_one_batch(memoryview(bytearray(zstd)), 7) == zstd
 
 
 @pytest.mark.parametrize("codec", [0, 1, 2, 3, 5, 6, 7])
-def test_other_codecs_are_no_matter_of_the_version(codec: int) -> None:
+def test_other_codecs_are_accepted_in_every_version(codec: int) -> None:
     payload = batch(attributes=codec)
     assert require_one_batch(memoryview(bytearray(payload)), 3) == payload

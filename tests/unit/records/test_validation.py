@@ -1,4 +1,4 @@
-"""What a leader accepts, and how it refuses: measured on Apache Kafka 4.3, case by case."""
+"""Tests which batches the leader accepts and rejects, based on the behavior of Kafka 4.3."""
 
 import struct
 import sys
@@ -46,7 +46,7 @@ def refuse(payload: bytes, rules: ProduceRules = PLAIN) -> InvalidRecordsError:
     return caught.value
 
 
-# Refusals without record errors: (payload, rules, code, before_log).
+# These batches are rejected without record errors: (payload, rules, code, before_log).
 
 HEADERS: dict[str, tuple[bytes, ProduceRules, ErrorCode, bool]] = {
     "wrong crc": (batch(crc=1), PLAIN, CORRUPT, True),
@@ -151,7 +151,7 @@ MALFORMED = {
     [*HEADERS.values(), *ORDER.values()],
     ids=[*HEADERS, *ORDER],
 )
-def test_refused_without_words(
+def test_invalid_header_is_rejected_without_a_message(
     payload: bytes, rules: ProduceRules, code: ErrorCode, before_log: bool
 ) -> None:
     error = refuse(payload, rules)
@@ -161,7 +161,7 @@ def test_refused_without_words(
 
 @pytest.mark.parametrize(("payload", "code"), MALFORMED.values(), ids=MALFORMED)
 @pytest.mark.parametrize("rules", [PLAIN, COMPACTED, LOG_APPEND, TO_NONE, TO_GZIP])
-def test_uncompressed_records_that_do_not_fit(
+def test_malformed_uncompressed_records_are_rejected(
     payload: bytes, code: ErrorCode, rules: ProduceRules
 ) -> None:
     error = refuse(payload, rules)
@@ -199,7 +199,7 @@ def test_accepted_as_it_was_sent(payload: bytes) -> None:
     assert stored == payload
 
 
-# The header leaves honest.
+# The following tests check that the header is corrected.
 
 
 @pytest.mark.parametrize("claimed", [5, -1, WALL_MS + 2 * HOUR_MS, WALL_MS + 6, WALL_MS + 8])
@@ -249,7 +249,7 @@ def recrc(payload: bytes) -> bytes:
     return bytes(changed)
 
 
-# Refusals of single records.
+# The following tests check errors for individual records.
 
 
 def window_text(timestamp: int, offset: int = 0, earliest: int = EARLIEST) -> str:
@@ -425,11 +425,11 @@ def test_refused_with_record_errors(
 
 
 @pytest.mark.parametrize("delta", [0, HOUR_MS, -1000])
-def test_the_edges_of_the_window_are_inside(delta: int) -> None:
+def test_timestamps_at_the_limits_are_accepted(delta: int) -> None:
     accept(batch([record(delta=delta)]), ProduceRules(before_max_ms=1000))
 
 
-def test_no_timestamp_is_no_violation() -> None:
+def test_missing_timestamp_is_accepted() -> None:
     accept(batch(base_timestamp=-1), ProduceRules(before_max_ms=1000))
 
 
@@ -439,7 +439,7 @@ def test_the_list_of_record_errors_is_bounded() -> None:
     assert "due to 12000 record errors" in error.message
 
 
-# Compressed batches that keep their codec.
+# The following tests check compressed batches that keep their codec.
 
 HEADER_ONLY = {
     "leftover bytes": gzipped(body=b"".join(TWO) + b"\x00", count=2),
@@ -453,8 +453,8 @@ HEADER_ONLY = {name: recrc(payload) for name, payload in HEADER_ONLY.items()}
 
 
 @pytest.mark.parametrize("payload", HEADER_ONLY.values(), ids=HEADER_ONLY)
-def test_compressed_records_are_not_looked_at(payload: bytes) -> None:
-    """Our documented rule; Kafka opens every batch and refuses these."""
+def test_compressed_records_are_not_validated(payload: bytes) -> None:
+    """This is a documented difference. Kafka decompresses every batch and rejects these."""
     stored, _ = accept(payload)
     assert stored == payload
 
@@ -501,7 +501,9 @@ def test_compressed_records_of_a_compacted_topic(payload: bytes, code: ErrorCode
 
 
 @pytest.mark.parametrize("attributes", [1, 9])
-def test_a_compressed_batch_is_opened_when_its_header_would_be_refused(attributes: int) -> None:
+def test_compressed_batch_is_decompressed_if_its_header_timestamp_is_invalid(
+    attributes: int,
+) -> None:
     lying = gzipped(TWO, max_timestamp=WALL_MS + 2 * HOUR_MS)
     _, header = accept(lying)
     assert header.max_timestamp == WALL_MS
@@ -529,7 +531,7 @@ def test_without_the_extra_compressed_batches_are_stored(monkeypatch: pytest.Mon
         assert late.record_errors == [(0, window_text(WALL_MS + FAR))]
 
 
-def test_a_bomb_is_refused() -> None:
+def test_decompression_bomb_is_rejected() -> None:
     squeeze = zlib.compressobj(1, wbits=31)
     mebibyte = bytes(1 << 20)
     bomb = b"".join([squeeze.compress(mebibyte) for _ in range(101)] + [squeeze.flush()])

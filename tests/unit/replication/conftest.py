@@ -1,4 +1,4 @@
-"""A replica manager on a real directory that follows an image made of real records."""
+"""Fixtures that provide a replica manager with real log directories and a real metadata image."""
 
 import asyncio
 import random
@@ -33,7 +33,7 @@ NODE_ID = 1
 
 
 class BrokerReplicas:
-    """The replicas of broker 1, and the metadata that they go by."""
+    """The replica manager of broker 1, and the cluster metadata that it follows."""
 
     def __init__(self, root: Path, directory_count: int, disk: Disk | None = None) -> None:
         self.disk = disk or LocalDisk()
@@ -135,7 +135,7 @@ async def broker(tmp_path: Path) -> AsyncIterator[BrokerReplicas]:
 
 @pytest.fixture
 def sim_disk() -> SimDisk:
-    """The disk under `simulated`."""
+    """The simulated disk that the `simulated` fixture uses."""
     return SimDisk()
 
 

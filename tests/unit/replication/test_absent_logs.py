@@ -1,4 +1,4 @@
-"""A replica whose log must exist, and is in no directory that is here, does not begin anew."""
+"""Tests that a replica whose log is missing stays offline instead of restarting empty."""
 
 import shutil
 import uuid
@@ -24,22 +24,23 @@ def append(broker: Any, topic: str, count: int = 3) -> None:
 
 
 def end_of(broker: Any, topic: str) -> int | None:
-    """Where its log ends; None while it is not served."""
+    """Return the replica's log end offset, or None if the replica is not being served."""
     with suppress(KafkaError):
         return int(broker.replicas.partition(topic, 0).log.log_end_offset)
     return None
 
 
 def is_lost(broker: Any, topic: str) -> bool:
-    """Whether the controller is to know that nothing is left."""
+    """Return whether the broker would report the replica's log as lost to the controller."""
     partition = broker.image.partition(topic, 0)
     return bool(broker.replicas.log_manager.absent.is_lost((topic, 0), partition))
 
 
 @pytest.fixture
 async def second_missing(two_disks: Any) -> Any:
-    """Started without its second directory, which holds `lone` and `copied`; `spared` is in the
-    first. Others have taken over `copied`.
+    """A stopped broker that has lost its second directory, which held `lone` and `copied`.
+
+    The topic `spared` is in the first directory. Another broker has become the leader of `copied`.
     """
     first, second = two_disks.directory_ids
     two_disks.create("spared", directories=[first])
@@ -55,12 +56,12 @@ async def second_missing(two_disks: Any) -> Any:
 
 
 def meanwhile(broker: Any, topic: str, **fields: Any) -> None:
-    """The metadata change while the broker is down."""
+    """Change a partition's metadata while the broker is down."""
     topic_id = broker.image.topics[topic].topic_id
     replay_record(broker.image, PartitionChangeRecord(partition_id=0, topic_id=topic_id, **fields))
 
 
-async def test_it_stays_offline_and_comes_back_whole(second_missing: Any) -> None:
+async def test_replica_stays_offline_until_its_directory_returns(second_missing: Any) -> None:
     broker = second_missing
     for _ in range(2):
         await broker.restart(clean=True)
@@ -75,7 +76,9 @@ async def test_it_stays_offline_and_comes_back_whole(second_missing: Any) -> Non
     assert end_of(broker, "spared") == 3
 
 
-async def test_what_others_lead_is_copied_and_the_old_log_is_set_aside(second_missing: Any) -> None:
+async def test_replica_with_another_leader_is_recreated_and_the_old_log_becomes_stray(
+    second_missing: Any,
+) -> None:
     broker = second_missing
     await broker.restart(clean=True)
     assert end_of(broker, "copied") == 0
@@ -88,7 +91,7 @@ async def test_what_others_lead_is_copied_and_the_old_log_is_set_aside(second_mi
     assert stray.name.endswith("-stray")
 
 
-async def test_one_that_may_be_elected_is_first_reported_as_lost(second_missing: Any) -> None:
+async def test_electable_replica_is_first_reported_as_lost(second_missing: Any) -> None:
     broker = second_missing
     meanwhile(broker, "copied", eligible_leader_replicas=[1])
     await broker.restart(clean=True)
@@ -98,7 +101,7 @@ async def test_one_that_may_be_elected_is_first_reported_as_lost(second_missing:
     assert end_of(broker, "copied") == 0
 
 
-async def test_it_begins_anew_when_it_is_given_up(
+async def test_replica_restarts_empty_after_the_loss_is_accepted(
     second_missing: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     broker = second_missing
@@ -109,7 +112,7 @@ async def test_it_begins_anew_when_it_is_given_up(
     assert "lone-0 restarts with an empty log" in caplog.text
 
 
-async def test_a_directory_that_fails_while_it_runs_may_be_given_up_too(two_disks: Any) -> None:
+async def test_loss_of_a_directory_that_fails_at_runtime_can_be_accepted(two_disks: Any) -> None:
     first, second = two_disks.replicas.log_manager.online_directories
     two_disks.create("lone", directories=[second.meta.directory_id])
     append(two_disks, "lone")
@@ -147,8 +150,8 @@ async def test_a_log_that_vanished_from_its_directory_is_lost(broker: Any, what:
     assert end_of(broker, "gone") == 0
 
 
-async def test_a_topic_of_the_same_name_is_not_missed(broker: Any) -> None:
-    """The checkpoints still speak of the one that was deleted."""
+async def test_stale_checkpoint_of_a_deleted_topic_does_not_mark_a_log_missing(broker: Any) -> None:
+    """The checkpoints still have entries for the deleted topic."""
     broker.create("orders", directories=broker.directory_ids)
     append(broker, "orders")
     await broker.restart(clean=True)
@@ -158,7 +161,7 @@ async def test_a_topic_of_the_same_name_is_not_missed(broker: Any) -> None:
     assert end_of(broker, "orders") == 0
 
 
-async def test_two_logs_of_one_replica_are_refused_when_nothing_tells_them_apart(
+async def test_duplicate_logs_are_rejected_if_the_metadata_assigns_neither(
     two_disks: Any,
 ) -> None:
     two_disks.create("orders", directories=[UNASSIGNED])

@@ -1,4 +1,4 @@
-"""A replica moves to another log directory while it is written to, and no crash halves it."""
+"""Tests moving a replica to another log directory, with concurrent writes and crashes."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -24,13 +24,13 @@ def append(broker: Any, count: int = 1) -> None:
 
 
 def directory_of(broker: Any) -> int:
-    """The number of the directory that the replica is in."""
+    """Return the index of the directory that holds the replica."""
     found = broker.replicas.log_manager.directory_of("t", 0)
     return int(broker.directory_ids.index(found.meta.directory_id))
 
 
 def values(broker: Any) -> int:
-    """How many records a reader gets from the start on."""
+    """Return the number of records that a consumer would read from the log start."""
     log = broker.replicas.partition("t", 0).log
     offset, found = log.log_start_offset, 0
     while offset < log.log_end_offset:
@@ -43,13 +43,13 @@ def values(broker: Any) -> int:
 
 
 def run(broker: Any, scope: Scope) -> None:
-    """Take moves, and report directories to a controller that decides at once."""
+    """Start the move manager, with a stand-in controller that assigns directories immediately."""
 
     def report(topic: str, index: int) -> None:
         replicas: ReplicaManager = broker.replicas
         future = replicas.alter_log_dirs.future(topic, index)
-        place = replicas.log_manager.directory_of(topic, index)
-        directory = future.directory if future is not None and future.is_reported else place
+        current = replicas.log_manager.directory_of(topic, index)
+        directory = future.directory if future is not None and future.is_reported else current
         if directory is not None:
             broker.change(topic, index, directories=[directory.meta.directory_id])
 
@@ -67,7 +67,7 @@ def move(broker: Any, number: int) -> None:
 
 
 async def until_moved(broker: Any) -> None:
-    """Or until that has failed."""
+    """Wait until the move has finished or failed."""
     _, late = await asyncio.wait([broker.replicas.alter_log_dirs.future("t", 0).task], timeout=20)
     assert not late
 
@@ -81,7 +81,7 @@ async def scope() -> AsyncIterator[Scope]:
     assert not [error for error in failures if not isinstance(error, ProcessGone)]
 
 
-async def test_it_moves_while_it_is_written_to(two_disks: Any, scope: Scope) -> None:
+async def test_replica_moves_while_it_is_being_written(two_disks: Any, scope: Scope) -> None:
     run(two_disks, scope)
     two_disks.create("t", directories=two_disks.directory_ids[:1])
     append(two_disks, RECORDS)
@@ -104,7 +104,7 @@ async def test_it_moves_while_it_is_written_to(two_disks: Any, scope: Scope) -> 
     assert (directory_of(two_disks), values(two_disks)) == (1, written + 1 - 7)
 
 
-async def test_naming_its_own_directory_ends_a_move(two_disks: Any, scope: Scope) -> None:
+async def test_move_to_the_current_directory_cancels_the_move(two_disks: Any, scope: Scope) -> None:
     run(two_disks, scope)
     two_disks.create("t", directories=two_disks.directory_ids[:1])
     append(two_disks)
@@ -116,7 +116,7 @@ async def test_naming_its_own_directory_ends_a_move(two_disks: Any, scope: Scope
     assert (directory_of(two_disks), values(two_disks)) == (0, 1)
 
 
-async def test_a_move_that_was_interrupted_goes_on(two_disks: Any, scope: Scope) -> None:
+async def test_interrupted_move_restarts(two_disks: Any, scope: Scope) -> None:
     run(two_disks, scope)
     two_disks.create("t", directories=two_disks.directory_ids[:1])
     append(two_disks, RECORDS)
@@ -128,7 +128,7 @@ async def test_a_move_that_was_interrupted_goes_on(two_disks: Any, scope: Scope)
 
 
 @pytest.mark.parametrize("power", [False, True])
-async def test_a_crash_in_any_moment_leaves_one_whole_replica(power: bool) -> None:
+async def test_crash_at_any_point_leaves_one_complete_replica(power: bool) -> None:
     moved = 0
     for operation in range(1, 200):
         disk = SimDisk(operation)

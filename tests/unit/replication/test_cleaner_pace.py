@@ -1,4 +1,4 @@
-"""Between two slices of the cleaner others get their turn, and two if they use the first."""
+"""Tests that the log cleaner lets requests run between its time slices."""
 
 import asyncio
 
@@ -17,7 +17,7 @@ from minikafka.server.replication.storage.cleaner_pace import (
 @pytest.mark.parametrize(
     ("request_ns", "expected"), [(0, ["request"]), (2 * IDLE_TURN_NS, ["request", "answer"])]
 )
-async def test_what_a_request_sets_off_comes_before_the_next_slice(request_ns, expected):
+async def test_work_scheduled_by_a_request_runs_before_the_next_slice(request_ns, expected):
     loop, done, now_ns = asyncio.get_running_loop(), [], [0]
 
     def request():

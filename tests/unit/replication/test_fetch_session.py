@@ -1,4 +1,4 @@
-"""Fetch sessions (KIP-227): epochs, slots, eviction, dirty sets."""
+"""Tests the epochs, eviction and dirty partitions of fetch sessions (KIP-227)."""
 
 import random
 from uuid import UUID
@@ -65,7 +65,7 @@ def test_an_unknown_session_is_refused() -> None:
     assert refused.value.code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_a_full_cache_evicts_only_the_idle_or_for_a_follower() -> None:
+def test_full_cache_evicts_only_idle_sessions_or_for_a_follower() -> None:
     sessions = cache(slots=1)
     first = sessions.create(uses_topic_ids=True, now_ms=0)
     assert first is not None
@@ -79,7 +79,7 @@ def test_a_full_cache_evicts_only_the_idle_or_for_a_follower() -> None:
     assert len(sessions) == 1
 
 
-def test_the_key_is_the_topic_id_where_there_is_one() -> None:
+def test_partition_key_prefers_the_topic_id() -> None:
     assert PartitionFetch(FetchTopic(topic_id=TOPIC_ID), FetchPartition(partition=3)).key == (
         TOPIC_ID.int,
         3,
@@ -101,7 +101,7 @@ def test_a_new_position_makes_a_known_partition_dirty_again() -> None:
     assert len(partitions.entries) == 2
 
 
-def test_partitions_with_data_go_behind_the_others() -> None:
+def test_partitions_with_data_move_to_the_end() -> None:
     partitions = FetchedPartitions()
     for index in range(3):
         partitions.update(fetch_of(index))

@@ -1,4 +1,4 @@
-"""What a follower names in its requests, and where it truncates its log."""
+"""Tests which partitions a follower lists in its fetches, and where it truncates its log."""
 
 import uuid
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ TOPIC_ID = uuid.UUID(int=5 << 90)
 
 @pytest.fixture
 def fetch_states(tmp_path: Path) -> Iterator[list[PartitionFetchState]]:
-    """Two partitions that broker 2 leads."""
+    """The fetch states of two partitions that broker 2 leads."""
     made = []
     for index in range(2):
         partition = Partition(1, "orders", TOPIC_ID, index, open_log(tmp_path / str(index)))
@@ -27,7 +27,7 @@ def fetch_states(tmp_path: Path) -> Iterator[list[PartitionFetchState]]:
         made.append(PartitionFetchState(partition))
     yield made
     for each in made:
-        each.partition.log.close(clean=False)  # type: ignore[attr-defined]  # a real log
+        each.partition.log.close(clean=False)  # type: ignore[attr-defined]
 
 
 def fetch_request() -> FetchRequest:
@@ -52,10 +52,12 @@ def named(request: FetchRequest) -> list[tuple[int, int, int]]:
 def fill(fetch_state: PartitionFetchState, count: int, epoch: int) -> None:
     log = fetch_state.partition.log
     made = batch(count, base_offset=log.log_end_offset, leader_epoch=epoch)
-    log.append_replicated(made, NOW_MS)  # type: ignore[attr-defined]  # a real log
+    log.append_replicated(made, NOW_MS)  # type: ignore[attr-defined]
 
 
-def test_only_what_has_changed_is_named(fetch_states: list[PartitionFetchState]) -> None:
+def test_incremental_request_lists_only_changed_partitions(
+    fetch_states: list[PartitionFetchState],
+) -> None:
     session = FetchSessionHandler()
     for each in fetch_states:
         session.add(each)
@@ -73,7 +75,9 @@ def test_only_what_has_changed_is_named(fetch_states: list[PartitionFetchState])
     assert third.forgotten_topics_data == []
 
 
-def test_what_is_removed_is_forgotten_once(fetch_states: list[PartitionFetchState]) -> None:
+def test_removed_partition_is_listed_as_forgotten_once(
+    fetch_states: list[PartitionFetchState],
+) -> None:
     session = FetchSessionHandler()
     for each in fetch_states:
         session.add(each)
@@ -97,7 +101,7 @@ def test_what_is_removed_is_forgotten_once(fetch_states: list[PartitionFetchStat
         FetchResponse(session_id=0, responses=[]),
     ],
 )
-def test_without_a_session_everything_is_named(
+def test_request_without_a_session_lists_all_partitions(
     fetch_states: list[PartitionFetchState], answer: FetchResponse
 ) -> None:
     session = FetchSessionHandler()
@@ -111,18 +115,18 @@ def test_without_a_session_everything_is_named(
     assert (anew.session_id, anew.session_epoch, len(named(anew))) == (0, 0, 2)
 
 
-def test_where_a_log_is_truncated(fetch_states: list[PartitionFetchState]) -> None:
-    """Epoch 1 holds 0-3, epoch 3 holds 4-9."""
+def test_truncation_offset(fetch_states: list[PartitionFetchState]) -> None:
+    """In the follower's log, epoch 1 has offsets 0 to 3 and epoch 3 has offsets 4 to 9."""
     fill(fetch_states[0], 4, 1)
     fill(fetch_states[0], 6, 3)
     for epoch, end_offset, expected in (
-        (3, 7, 7),  # the leader has less of our last epoch
+        (3, 7, 7),  # The leader has fewer records of the follower's last epoch.
         (3, 99, 10),
         (1, 2, 2),
-        (1, 6, 4),  # it has more of epoch 1, but what we have there ends at 4
-        (2, 9, 4),  # an epoch that we never had: ask again from the end of ours below
+        (1, 6, 4),  # The leader has more of epoch 1, but the follower's ends at 4.
+        (2, 9, 4),  # The follower lacks epoch 2, so it retries from the end of epoch 1.
         (0, 0, 0),
-        (9, 8, 8),  # newer than all of ours
+        (9, 8, 8),  # The epoch is newer than all of the follower's epochs.
     ):
         assert fetch_states[0].truncation_offset(epoch, end_offset) == expected, (epoch, end_offset)
 

@@ -1,4 +1,4 @@
-"""How long followers' fetches wait, by what the leader knows of the followers."""
+"""Tests that the leader shortens the fetch waits of followers that have not fetched yet."""
 
 import asyncio
 import uuid
@@ -20,13 +20,13 @@ from minikafka.server.replication.purgatory import Purgatory
 
 
 class WaitingFetch:
-    """A fetch that notes when its wait is over."""
+    """A stand-in fetch that records when it expires."""
 
     def __init__(self) -> None:
         self.expired = asyncio.Event()
 
     def try_complete(self) -> None:
-        """Nothing has changed for it."""
+        """Keep waiting."""
 
     def expire(self) -> None:
         self.expired.set()
@@ -37,7 +37,7 @@ class WaitingFetch:
 
 @pytest.fixture
 async def partition(tmp_path: Path) -> AsyncIterator[Partition]:
-    """Broker 1 leads 2 and 3, in an epoch that has just begun."""
+    """A partition led by broker 1 with followers 2 and 3, at the start of a new leader epoch."""
     log = open_log(tmp_path / "log")
     made = Partition(1, "orders", uuid.UUID(int=5 << 90), 0, log)
     made.apply(PartitionImage(replicas=[1, 2, 3], isr=[1, 2, 3], leader=1, leader_epoch=4))
@@ -45,7 +45,7 @@ async def partition(tmp_path: Path) -> AsyncIterator[Partition]:
     log.close(clean=False)
 
 
-async def test_who_has_yet_to_fetch_waits_for_a_moment(partition: Partition) -> None:
+async def test_fetch_of_an_expected_follower_waits_only_briefly(partition: Partition) -> None:
     purgatory = Purgatory(asyncio.get_running_loop())
     waits, fetch, other = FollowerFetchWaits(purgatory), WaitingFetch(), WaitingFetch()
     assert waits.max_wait_ms(2, 500) == 500
@@ -67,7 +67,7 @@ async def test_who_has_yet_to_fetch_waits_for_a_moment(partition: Partition) -> 
     purgatory.release(other)
 
 
-async def test_nobody_is_expected_for_ever(
+async def test_expectation_of_a_follower_expires(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(follower_fetch_waits, "EXPECTED_FOR_MS", 0)

@@ -1,4 +1,4 @@
-"""A full disk under the replicas: refused, nothing damaged, tried again when there is room."""
+"""Tests that a full disk fails writes without damage, and that they succeed once space is free."""
 
 import asyncio
 from errno import ENOSPC
@@ -16,7 +16,7 @@ from minikafka.sim.disk import SimDisk
 
 
 @pytest.fixture(autouse=True)
-def looked_at_often(monkeypatch: pytest.MonkeyPatch) -> None:
+def short_check_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(full_directories, "CHECK_INTERVAL_S", 0.0)
 
 
@@ -33,7 +33,7 @@ def empty(disk: SimDisk) -> None:
 
 
 def refused(broker: Any, partition: Partition, made: memoryview) -> None:
-    """The append fails for lack of room, as the broker treats it, and leaves batch and log."""
+    """Check that an append fails for lack of space and leaves the batch and the log unchanged."""
     before, end_offset = bytes(made), partition.log.log_end_offset
     with pytest.raises(OSError, match="space") as failure:
         append(partition, made)
@@ -45,14 +45,14 @@ def refused(broker: Any, partition: Partition, made: memoryview) -> None:
     assert broker.replicas.partition(partition.topic, partition.index) is partition
 
 
-async def test_a_refused_batch_is_taken_when_there_is_room(
+async def test_rejected_batch_is_accepted_once_space_is_available(
     simulated: Any, sim_disk: SimDisk, caplog: pytest.LogCaptureFixture
 ) -> None:
     simulated.create("orders")
     partition = simulated.replicas.partition("orders", 0)
     log = partition.log
     assert isinstance(log, PartitionLog)
-    # The very first batch of an epoch writes the checkpoint of epochs before it.
+    # The first batch of an epoch also writes the leader epoch checkpoint.
     made = batch(producer=(7, 0, 0))
     fill(sim_disk)
     refused(simulated, partition, made)
@@ -71,7 +71,7 @@ async def test_a_refused_batch_is_taken_when_there_is_room(
     assert append(reopened, batch(producer=(7, 0, 2))) == 2
 
 
-async def test_a_segment_that_cannot_be_sealed_is_sealed_later(
+async def test_segment_roll_is_retried_once_space_is_available(
     simulated: Any, sim_disk: SimDisk
 ) -> None:
     simulated.create("orders")
@@ -94,7 +94,7 @@ async def test_a_segment_that_cannot_be_sealed_is_sealed_later(
 
 
 @pytest.mark.parametrize("clean", [True, False])
-async def test_an_aborted_transaction_stays_known(
+async def test_aborted_transaction_survives_a_failed_index_write(
     simulated: Any, sim_disk: SimDisk, clean: bool
 ) -> None:
     simulated.create("orders")
@@ -105,7 +105,7 @@ async def test_an_aborted_transaction_stays_known(
         append(partition, batch(producer=(7, 0, first // 2), transactional=True))
         ending = marker(7, 0, committed=False)
         fill(sim_disk, leave_bytes=len(ending))
-        # No room for the entry of the transaction index behind it.
+        # The marker fits on the disk, but its transaction index entry does not.
         assert log.append(ending, read_header(ending), 0, NOW_MS) == first + 1
         assert [entry.first_offset for entry in log.reader.aborted_transactions(first, 9)] == [
             first
@@ -122,7 +122,9 @@ async def test_an_aborted_transaction_stays_known(
     assert [entry.first_offset for entry in reopened.reader.aborted_transactions(0, 9)] == [0, 2]
 
 
-async def test_a_flush_that_finds_no_room_proves_nothing(simulated: Any, sim_disk: SimDisk) -> None:
+async def test_fsync_on_a_full_disk_takes_the_directory_offline(
+    simulated: Any, sim_disk: SimDisk
+) -> None:
     simulated.create("orders")
     partition = simulated.replicas.partition("orders", 0)
     append(partition, batch())
@@ -136,7 +138,9 @@ async def test_a_flush_that_finds_no_room_proves_nothing(simulated: Any, sim_dis
         assert simulated.offline == ["data-0"]
 
 
-async def test_logs_without_room_are_made_later(simulated: Any, sim_disk: SimDisk) -> None:
+async def test_log_creation_is_retried_once_space_is_available(
+    simulated: Any, sim_disk: SimDisk
+) -> None:
     fill(sim_disk)
     simulated.create("orders", 3)
     for index in range(3):
@@ -155,13 +159,11 @@ async def test_logs_without_room_are_made_later(simulated: Any, sim_disk: SimDis
     assert simulated.offline == []
 
 
-async def test_a_log_that_could_not_be_opened_goes_with_its_topic(
-    simulated: Any, sim_disk: SimDisk
-) -> None:
-    """Its files make room, and a new topic of that name begins anew."""
+async def test_unopened_log_is_deleted_with_its_topic(simulated: Any, sim_disk: SimDisk) -> None:
+    """The old files are deleted, and a new topic with the same name starts empty."""
     simulated.create("orders")
     simulated.configure("orders", "segment.bytes", str(1 << 20))
-    # Two segments: recovery writes a snapshot of the producers between them.
+    # With two segments, recovery has to write a producer snapshot.
     for sequence in range(5):
         made = batch(size=300_000, producer=(7, 0, sequence))
         append(simulated.replicas.partition("orders", 0), made)

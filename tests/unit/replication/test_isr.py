@@ -1,4 +1,4 @@
-"""Who is in sync by the rules alone: followers by their fetches, changes by their answers."""
+"""Tests the rules for shrinking and expanding the ISR, without a network or a controller."""
 
 import uuid
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ LAG_MS = 1000
 
 @pytest.fixture
 def leader(tmp_path: Path) -> Iterator[Partition]:
-    """Broker 1 leads 2 and 3, all in sync since 0 ms."""
+    """A partition led by broker 1 with followers 2 and 3, all in sync at time 0."""
     log = open_log(tmp_path / "log")
     partition = Partition(1, "orders", uuid.UUID(int=5 << 90), 0, log)
     partition.apply(image(), 0)
@@ -53,13 +53,13 @@ def answer(isr: list[int], partition_epoch: int, leader_epoch: int = 4) -> Any:
     )
 
 
-def test_at_the_end_it_has_caught_up_now() -> None:
+def test_follower_caught_up_time_follows_its_fetches() -> None:
     follower = Follower(2, NEVER_MS)
     follower.update_fetch_state(5, 5, 100)
     assert follower.last_caught_up_ms == 100
-    follower.update_fetch_state(6, 9, 200)  # the end when it fetched before was 5
+    follower.update_fetch_state(6, 9, 200)  # The leader's log ended at 5 at the previous fetch.
     assert follower.last_caught_up_ms == 100
-    follower.update_fetch_state(9, 12, 300)  # 9 was the end at 200
+    follower.update_fetch_state(9, 12, 300)  # The leader's log ended at 9 at time 200.
     assert follower.last_caught_up_ms == 200
     follower.update_fetch_state(10, 14, 400)
     assert follower.last_caught_up_ms == 200
@@ -68,7 +68,7 @@ def test_at_the_end_it_has_caught_up_now() -> None:
     assert follower.is_caught_up(10, 9999, LAG_MS)
 
 
-def test_who_lags_is_proposed_to_leave(leader: Partition) -> None:
+def test_lagging_follower_is_proposed_for_removal(leader: Partition) -> None:
     append(leader)
     leader.follower_fetched(2, 1, 900)
     assert prepare_isr_shrink(leader, LAG_MS, LAG_MS) is None
@@ -83,7 +83,7 @@ def test_who_lags_is_proposed_to_leave(leader: Partition) -> None:
     assert leader.high_watermark == 1
 
 
-def test_who_has_caught_up_is_proposed_to_join(leader: Partition) -> None:
+def test_caught_up_follower_is_proposed_for_the_isr(leader: Partition) -> None:
     leader.apply(image(isr=[1, 2], partition_epoch=11), 0)
     append(leader, 2)
     leader.follower_fetched(2, 2, 5)
@@ -111,8 +111,8 @@ def test_who_has_caught_up_is_proposed_to_join(leader: Partition) -> None:
     assert leader.advance_high_watermark()
 
 
-def test_who_has_been_dropped_joins_when_it_fetches_again(leader: Partition) -> None:
-    """Two of three stand still: dropping one of them does not move the high watermark."""
+def test_removed_follower_rejoins_only_after_fetching_again(leader: Partition) -> None:
+    """Both followers have stalled, so removing one does not advance the high watermark."""
     leader.follower_fetched(2, 0, 100)
     leader.follower_fetched(3, 0, 0)
     append(leader)
@@ -126,7 +126,7 @@ def test_who_has_been_dropped_joins_when_it_fetches_again(leader: Partition) -> 
     assert prepare_isr_expand(leader, 2 * LAG_MS, LAG_MS) is not None
 
 
-def test_nobody_joins_before_the_start_of_the_epoch(leader: Partition) -> None:
+def test_follower_must_reach_the_epoch_start_offset_to_join(leader: Partition) -> None:
     append(leader, 5)
     leader.apply(image(isr=[1], leader_epoch=5, partition_epoch=11), 0)
     assert leader.epoch_start_offset == 5
@@ -137,7 +137,7 @@ def test_nobody_joins_before_the_start_of_the_epoch(leader: Partition) -> None:
     assert prepare_isr_expand(leader, 7, LAG_MS) is not None
 
 
-def test_the_high_watermark_waits_for_who_is_about_to_join(leader: Partition) -> None:
+def test_high_watermark_waits_for_joining_followers(leader: Partition) -> None:
     leader.apply(image(isr=[1], partition_epoch=11), 0)
     append(leader)
     assert leader.high_watermark == 1
@@ -164,7 +164,7 @@ def test_the_high_watermark_waits_for_who_is_about_to_join(leader: Partition) ->
         (ErrorCode.REQUEST_TIMED_OUT, Outcome.RETRY),
     ],
 )
-def test_what_errors_mean(code: ErrorCode, outcome: Outcome) -> None:
+def test_error_codes_map_to_outcomes(code: ErrorCode, outcome: Outcome) -> None:
     assert outcome_of(code) is outcome
 
 
@@ -179,7 +179,7 @@ def test_metadata_and_answers_may_come_in_either_order(leader: Partition) -> Non
     leader.apply(image(isr=[1], partition_epoch=12), 5000)
     apply_answer(change, answer([1, 2], 11))
     assert (leader.isr, leader.partition_epoch) == ({1}, 12)
-    # The answer first, then the same as metadata, then something older.
+    # Now the response arrives first, followed by older metadata and then the matching metadata.
     leader.apply(image(isr=[1, 2], partition_epoch=13), 5000)
     leader.follower_fetched(3, 1, 5000)
     again = prepare_isr_expand(leader, 5000, LAG_MS)
@@ -191,7 +191,7 @@ def test_metadata_and_answers_may_come_in_either_order(leader: Partition) -> Non
     assert leader.isr == {1, 2, 3}
 
 
-def test_a_new_epoch_ends_what_was_proposed(leader: Partition) -> None:
+def test_new_leader_epoch_cancels_the_pending_isr_change(leader: Partition) -> None:
     append(leader)
     change = prepare_isr_shrink(leader, 5000, LAG_MS)
     assert change is not None

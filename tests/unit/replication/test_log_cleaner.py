@@ -1,4 +1,4 @@
-"""The log cleaner at work on the replicas of a broker, seen by moving the clock of age."""
+"""Tests the log cleaner on a broker's replicas, by advancing the `AgeClock`."""
 
 import asyncio
 import logging
@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 from unit.log.compacting import texts
 
 from minikafka.records.batch import read_header
@@ -23,7 +24,7 @@ BACKOFF_MS = 15_000
 
 
 class Cleaning:
-    """Replicas with a cleaner, and the clock that wakes it."""
+    """A log cleaner for a broker's replicas, and the clock that triggers it."""
 
     def __init__(self, broker: Any, **settings: str) -> None:
         self.broker = broker
@@ -42,7 +43,7 @@ class Cleaning:
         self.cleaner.start()
 
     def compacted(self, topic: str, records: int = 2) -> PartitionLog:
-        """A topic with so many records of one key in a sealed segment."""
+        """Create a compacted topic with `records` records of one key in a sealed segment."""
         self.broker.create(topic)
         self.broker.configure(topic, "cleanup.policy", "compact")
         partition = self.broker.replicas.partition(topic, 0)
@@ -58,10 +59,7 @@ class Cleaning:
 
     async def wake(self) -> None:
         await self.age_clock.advance(BACKOFF_MS)
-        deadline = time.perf_counter() + 60
-        while len(self.scope):
-            assert time.perf_counter() < deadline
-            await asyncio.sleep(0.001)
+        await eventually(lambda: not len(self.scope), timeout_s=60, interval_s=0.001)
 
     async def close(self) -> None:
         self.age_clock.close()
@@ -95,7 +93,7 @@ async def test_every_log_that_is_due_is_compacted(cleaning: Cleaning) -> None:
     assert checkpoint(cleaning) == {("a", 0): 2, ("b", 0): 5}
 
 
-async def test_what_is_clean_is_left_alone(cleaning: Cleaning) -> None:
+async def test_clean_log_is_not_compacted_again(cleaning: Cleaning) -> None:
     log = cleaning.compacted("a")
     await cleaning.wake()
     segments = list(log.segments.all)
@@ -103,7 +101,7 @@ async def test_what_is_clean_is_left_alone(cleaning: Cleaning) -> None:
     assert log.segments.all == segments
 
 
-async def test_a_damaged_log_is_reported_once_and_the_others_go_on(
+async def test_corrupt_log_is_reported_once_and_other_logs_are_compacted(
     cleaning: Cleaning, caplog: pytest.LogCaptureFixture
 ) -> None:
     damaged, sound = cleaning.compacted("damaged", 9), cleaning.compacted("sound")
@@ -122,7 +120,7 @@ async def test_a_damaged_log_is_reported_once_and_the_others_go_on(
     assert path.read_bytes() == data
 
 
-async def test_a_topic_made_anew_is_dirty_from_its_start(cleaning: Cleaning) -> None:
+async def test_recreated_topic_is_dirty_from_its_start(cleaning: Cleaning) -> None:
     cleaning.compacted("a", 5)
     await cleaning.wake()
     cleaning.broker.commit(cleaning.broker.delete_records("a"))
@@ -131,7 +129,7 @@ async def test_a_topic_made_anew_is_dirty_from_its_start(cleaning: Cleaning) -> 
     assert texts(again) == ["4 key=4"]
 
 
-async def test_a_topic_deleted_during_a_pass_is_let_go(cleaning: Cleaning) -> None:
+async def test_deleting_a_topic_abandons_its_pass(cleaning: Cleaning) -> None:
     log = cleaning.compacted("a", 3_000)
     await cleaning.age_clock.advance(BACKOFF_MS, settle_rounds=1)
     assert len(cleaning.scope) == 1
@@ -142,13 +140,11 @@ async def test_a_topic_deleted_during_a_pass_is_let_go(cleaning: Cleaning) -> No
     assert not cleaning.broker.offline
 
 
-async def test_a_stop_in_the_middle_leaves_the_log_as_it_was(cleaning: Cleaning) -> None:
+async def test_stopping_during_a_pass_leaves_the_log_unchanged(cleaning: Cleaning) -> None:
     log = cleaning.compacted("a", 3_000)
     await cleaning.age_clock.advance(BACKOFF_MS, settle_rounds=1)
-    deadline = time.perf_counter() + 60
-    while not checkpoint(cleaning):
-        assert time.perf_counter() < deadline
-        await asyncio.sleep(0)
+    # Poll in every event loop iteration, to stop the cleaner before the pass finishes.
+    await eventually(lambda: checkpoint(cleaning), timeout_s=60, interval_s=0)
     await cleaning.cleaner.stop()
     assert len(cleaning.scope) == 0
     assert len(texts(log)) == 3_000
@@ -156,7 +152,7 @@ async def test_a_stop_in_the_middle_leaves_the_log_as_it_was(cleaning: Cleaning)
     assert checkpoint(cleaning) == {("a", 0): 0}, "noted before anything is taken away"
 
 
-async def test_a_kill_costs_nothing_of_a_log_that_is_not_compacted_any_more(
+async def test_formerly_compacted_log_survives_a_crash(
     cleaning: Cleaning,
 ) -> None:
     log = cleaning.compacted("a", 5)
@@ -168,7 +164,7 @@ async def test_a_kill_costs_nothing_of_a_log_that_is_not_compacted_any_more(
     assert texts(again) == ["4 key=4"]
 
 
-async def test_a_cleaner_that_is_off_does_nothing(broker: Any) -> None:
+async def test_disabled_cleaner_does_nothing(broker: Any) -> None:
     cleaning = Cleaning(broker, log_cleaner_enable="false")
     log = cleaning.compacted("a")
     await cleaning.wake()
@@ -185,7 +181,7 @@ async def test_a_shorter_backoff_does_not_wait_for_the_longer_one(broker: Any) -
     await cleaning.close()
 
 
-async def test_so_many_bytes_a_second_and_no_more(broker: Any) -> None:
+async def test_cleaner_honors_its_io_rate_limit(broker: Any) -> None:
     cleaning = Cleaning(broker, log_cleaner_io_max_bytes_per_second="100000")
     cleaning.compacted("a", 300)
     size = broker.replicas.partition("a", 0).log.segments.size_bytes
@@ -195,7 +191,7 @@ async def test_so_many_bytes_a_second_and_no_more(broker: Any) -> None:
     await cleaning.close()
 
 
-async def test_others_have_their_turn_during_a_pass(cleaning: Cleaning) -> None:
+async def test_cleaner_yields_to_the_event_loop_during_a_pass(cleaning: Cleaning) -> None:
     cleaning.compacted("a", 5_000)
     await cleaning.age_clock.advance(BACKOFF_MS, settle_rounds=1)
     turns = 0

@@ -1,6 +1,6 @@
-"""When logs are flushed, and who is answered only then; every promise is held against the disk.
+"""Tests when logs are flushed, and that produces are acknowledged only after a required flush.
 
-The disk is simulated: `surely` is what any loss of power would leave at that moment.
+The disk is simulated. Its `surely` method returns the data that would survive any power failure.
 """
 
 import asyncio
@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 from unit.log.making import BROKER, batch
 
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
@@ -34,7 +35,7 @@ CLUSTER_ID = "Nj5GKOPgT4q9kBth5aocGg"
 
 
 class Broker:
-    """Replicas with their flusher on a simulated disk."""
+    """A replica manager and a log flusher on a simulated disk."""
 
     def __init__(self, **configs: str) -> None:
         self.disk = SimDisk(11)
@@ -95,7 +96,7 @@ class Broker:
         return ConfigRecord(resource_type=2, resource_name=topic, name=name, value=value)
 
     def surely_end(self, partition: Partition) -> int:
-        """The log end offset after any loss of power, as the bytes on the platter tell."""
+        """Return the log end offset that would survive any power failure."""
         end = 0
         for base in partition.log.segments.base_offsets:  # type: ignore[attr-defined]
             path = f"/d/{partition.topic}-0/{base:020d}.log"
@@ -128,19 +129,15 @@ def produce(partition: Partition, count: int = 1, size: int = 100, acks: int = 1
 
 
 async def acknowledged(broker: Broker, partition: Partition, end: int, acks: int = 1) -> None:
-    """Wait for the answer, however long the disk takes."""
+    """Wait until the records below `end` can be acknowledged."""
     while not partition.is_acknowledged(end, acks):
-        assert len(broker.scope), "nobody is on the way to flush"
+        assert len(broker.scope), "no flush is in progress"
         await asyncio.sleep(0)
 
 
 async def all_flushed(broker: Broker) -> None:
-    """Wait until the flusher rests."""
-    for _ in range(100_000):
-        if not len(broker.scope):
-            return
-        await asyncio.sleep(0)
-    raise AssertionError("the flusher does not rest")
+    """Wait until the flusher is idle."""
+    await eventually(lambda: not len(broker.scope), what="the flusher to be idle", interval_s=0)
 
 
 async def test_by_default_a_produce_is_acknowledged_from_the_page_cache(start: Any) -> None:
@@ -149,7 +146,7 @@ async def test_by_default_a_produce_is_acknowledged_from_the_page_cache(start: A
     end = produce(partition)
     assert partition.is_acknowledged(end, -1)
     assert partition.high_watermark == 1
-    # The log is new, and its first batch has its identity made durable, in the background.
+    # The first batch of a new log triggers a background flush of `partition.metadata`.
     await all_flushed(broker)
     assert broker.disk.surely("/d/t-0/partition.metadata")
     broker.fsyncs.clear()
@@ -177,19 +174,19 @@ async def test_with_flush_messages_1_nothing_is_acknowledged_before_its_fsync(
     assert len(partition.log.segments.base_offsets) > 3  # type: ignore[attr-defined]
 
 
-async def test_produces_that_come_together_share_one_fsync(start: Any) -> None:
+async def test_concurrent_produces_share_one_fsync(start: Any) -> None:
     broker = start()
     broker.disk.flush_s = 0.005
     partition = broker.topic("t", flush_messages="1")
     produce(partition)
-    await asyncio.sleep(0)  # the fsync of the first has begun
+    await asyncio.sleep(0)  # The first fsync has now started.
     ends = [produce(partition) for _ in range(50)]
     for end in ends:
         await acknowledged(broker, partition, end)
-    assert len(broker.fsyncs) in (2, 3)  # the names of a new log are made durable once, too
+    assert len(broker.fsyncs) in (2, 3)  # A new log needs one extra flush.
 
 
-async def test_an_fsync_is_due_every_so_many_messages(start: Any) -> None:
+async def test_flush_messages_triggers_an_fsync(start: Any) -> None:
     broker = start()
     partition = broker.topic("t", flush_messages="10")
     end = produce(partition, 9)
@@ -202,7 +199,7 @@ async def test_an_fsync_is_due_every_so_many_messages(start: Any) -> None:
     assert partition.is_acknowledged(produce(partition, 9), 1)
 
 
-async def test_the_setting_changes_while_running(start: Any) -> None:
+async def test_flush_messages_can_change_at_runtime(start: Any) -> None:
     broker = start()
     partition = broker.topic("t")
     produce(partition, 5)
@@ -222,12 +219,12 @@ async def test_a_sealed_segment_is_flushed(start: Any) -> None:
     assert partition.log.recovery_point == partition.log.log_end_offset
 
 
-async def test_by_time_what_has_waited_for_flush_ms_is_flushed(start: Any) -> None:
+async def test_flush_ms_triggers_an_fsync(start: Any) -> None:
     broker = start(log_flush_scheduler_interval_ms="1000")
     early, late = broker.topic("a", flush_ms="3000"), broker.topic("b", flush_ms="3600000")
     for partition in (early, late):
         produce(partition)
-        await all_flushed(broker)  # as every new log is
+        await all_flushed(broker)  # Every new log is flushed once.
         produce(partition, 3)
     await broker.age_clock.advance(2_000)
     assert early.log.recovery_point == 1

@@ -1,14 +1,14 @@
-"""What happens to replicas by age, seen by moving the clock of age."""
+"""Tests retention, checkpoints and other periodic work, by advancing the `AgeClock`."""
 
 import asyncio
 import logging
 import shutil
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.waiting import eventually
 from unit.log.making import batch
 
 from minikafka.records.batch import read_header
@@ -22,7 +22,7 @@ HOUR_MS = 3_600_000
 
 
 class Aging:
-    """Replicas with their maintenance at work, and the clock that makes them older."""
+    """The periodic tasks for a broker's replicas, and the clock that triggers them."""
 
     def __init__(self, broker: Any) -> None:
         self.broker = broker
@@ -40,14 +40,11 @@ class Aging:
         self.maintenance.start()
 
     async def pass_by(self, milliseconds: int) -> None:
-        """Grow older, step by step, and wait for what that has set off."""
+        """Advance the clock in ten steps, and wait for the triggered work after each step."""
         step = max(milliseconds // 10, 1)
         for _ in range(10):
             await self.age_clock.advance(step)
-            deadline = time.perf_counter() + 5
-            while len(self.scope):
-                assert time.perf_counter() < deadline
-                await asyncio.sleep(0.001)
+            await eventually(lambda: not len(self.scope), interval_s=0.001)
 
     def append(self, topic: str, **fields: Any) -> Any:
         partition = self.broker.replicas.partition(topic, 0)
@@ -68,7 +65,7 @@ async def aging(broker: Any) -> AsyncIterator[Aging]:
     await made.close()
 
 
-async def test_old_segments_go(aging: Aging) -> None:
+async def test_retention_deletes_old_segments(aging: Aging) -> None:
     aging.broker.create("orders")
     aging.broker.create("kept")
     aging.broker.configure("orders", "retention.ms", str(HOUR_MS))
@@ -83,7 +80,7 @@ async def test_old_segments_go(aging: Aging) -> None:
 
 
 async def test_retention_first_runs_soon_after_the_start(aging: Aging) -> None:
-    """Kafka's log.initial.task.delay.ms: not after the first log.retention.check.interval.ms."""
+    """As in Kafka, the first check runs after `log.initial.task.delay.ms`."""
     aging.broker.create("orders")
     aging.broker.configure("orders", "retention.ms", "1000")
     partition = aging.append("orders")
@@ -93,7 +90,7 @@ async def test_retention_first_runs_soon_after_the_start(aging: Aging) -> None:
     assert partition.log.log_start_offset == 1
 
 
-async def test_who_watches_is_told_of_a_new_log_start(aging: Aging) -> None:
+async def test_watchers_are_notified_of_a_new_log_start_offset(aging: Aging) -> None:
     aging.broker.create("orders")
     aging.broker.configure("orders", "retention.ms", str(HOUR_MS))
     partition = aging.append("orders")
@@ -108,7 +105,7 @@ async def test_who_watches_is_told_of_a_new_log_start(aging: Aging) -> None:
     assert marks == ["entry"]
 
 
-async def test_silent_producers_are_forgotten(aging: Aging) -> None:
+async def test_idle_producers_expire(aging: Aging) -> None:
     aging.broker.create("orders")
     partition = aging.append("orders", producer=(7, 0, 0))
     await aging.pass_by(HOUR_MS // 2)
@@ -145,7 +142,7 @@ def offsets(path: Path) -> dict[tuple[str, int], int]:
     return decode_offsets(path.read_bytes())
 
 
-async def test_a_deleted_topic_leaves_the_disk_after_its_delay(aging: Aging) -> None:
+async def test_files_of_a_deleted_topic_are_removed_after_the_delay(aging: Aging) -> None:
     aging.broker.create("orders")
     aging.append("orders")
     aging.broker.commit(aging.broker.delete_records("orders"))
@@ -157,7 +154,7 @@ async def test_a_deleted_topic_leaves_the_disk_after_its_delay(aging: Aging) -> 
     assert list(root.glob("orders*")) == []
 
 
-async def test_a_directory_that_cannot_be_written_goes_offline_alone(two_disks: Any) -> None:
+async def test_only_the_unwritable_directory_goes_offline(two_disks: Any) -> None:
     aging = Aging(two_disks)
     two_disks.create("orders", 2)
     lost, kept = two_disks.replicas.log_manager.online_directories
@@ -173,19 +170,19 @@ async def test_a_directory_that_cannot_be_written_goes_offline_alone(two_disks: 
 
 
 class Incomparable:
-    """An offset that a checkpoint can write, and that retention fails on."""
+    """An offset that can be written to a checkpoint, but makes retention raise an exception."""
 
     def __index__(self) -> int:
         return 0
 
 
-async def test_a_fault_of_ours_does_not_end_the_work(
+async def test_unexpected_exception_does_not_stop_periodic_work(
     aging: Aging, caplog: pytest.LogCaptureFixture
 ) -> None:
     aging.broker.create("orders")
     aging.broker.configure("orders", "retention.ms", "1000")
     partition = aging.append("orders")
-    partition.high_watermark = Incomparable()  # our fault
+    partition.high_watermark = Incomparable()  # This simulates a bug in the broker.
     await aging.pass_by(301_000)
     (fault,) = [record for record in caplog.records if record.levelno == logging.ERROR]
     assert fault.getMessage() == "retention failed"
@@ -195,7 +192,7 @@ async def test_a_fault_of_ours_does_not_end_the_work(
     assert partition.log.log_start_offset == 1
 
 
-async def test_retention_takes_many_segments_in_steps_and_says_why(
+async def test_retention_deletes_in_steps_and_logs_the_reason(
     aging: Aging, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)

@@ -1,4 +1,4 @@
-"""One partition: who may be served by it, what is committed, what may be read and deleted."""
+"""Tests a partition's leader checks, high watermark, appends and record deletion."""
 
 import uuid
 from pathlib import Path
@@ -18,7 +18,7 @@ TOPIC_ID = uuid.UUID(int=5 << 90)
 
 
 def image(**fields: Any) -> PartitionImage:
-    """A partition of brokers 1, 2 and 3, in sync and led by 1 in epoch 4, but for `fields`."""
+    """Return metadata with ISR 1, 2, 3 and leader 1 in epoch 4, overridden by `fields`."""
     defaults: dict[str, Any] = {"replicas": [1, 2, 3], "isr": [1, 2, 3]}
     return PartitionImage(**(defaults | {"leader": 1, "leader_epoch": 4} | fields))
 
@@ -68,7 +68,7 @@ def test_the_leader_checks_the_clients_epoch(make: Any, epoch: int, code: ErrorC
         assert refusal(partition.check_leader, epoch) == code
 
 
-def test_a_follower_leads_nobody_but_knows_its_epoch(make: Any) -> None:
+def test_follower_checks_the_epoch_before_rejecting_leader_requests(make: Any) -> None:
     partition = make(leader=2)
     assert refusal(partition.check_leader) == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert refusal(partition.check_leader, 4) == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -92,13 +92,13 @@ def test_the_high_watermark_is_the_smallest_end_of_the_isr(make: Any) -> None:
     assert partition.follower_fetched(3, 3)
     assert partition.high_watermark == 3
     assert not partition.advance_high_watermark()
-    assert not partition.follower_fetched(3, 1)  # it went back; what is committed stays
+    assert not partition.follower_fetched(3, 1)  # The high watermark never moves back.
     assert partition.high_watermark == 3
     partition.apply(image(isr=[1, 2]))
     assert partition.high_watermark == 5
 
 
-def test_a_new_epoch_forgets_what_followers_had(make: Any) -> None:
+def test_new_leader_epoch_resets_follower_offsets(make: Any) -> None:
     partition = make()
     append(partition, 2)
     partition.follower_fetched(2, 2)
@@ -111,7 +111,7 @@ def test_a_new_epoch_forgets_what_followers_had(make: Any) -> None:
     assert partition.log.leader_epochs.at(2) == 5
 
 
-def test_alone_everything_is_committed_at_once(make: Any) -> None:
+def test_single_replica_commits_immediately(make: Any) -> None:
     partition = make(replicas=[1], isr=[1])
     append(partition, 2)
     assert partition.high_watermark == 2
@@ -126,14 +126,14 @@ def test_acks_all_needs_the_minimum_of_replicas(make: Any) -> None:
     assert append(partition, acks=-1).base_offset == 1
 
 
-def test_the_minimum_is_never_more_than_there_are_replicas(make: Any) -> None:
+def test_min_isr_is_capped_at_the_replica_count(make: Any) -> None:
     partition = make({"min_insync_replicas": 5}, isr=[1, 2, 3])
     assert append(partition, acks=-1).base_offset == 0
     alone = make({"min_insync_replicas": 5}, replicas=[1], isr=[1])
     assert append(alone, acks=-1).base_offset == 0
 
 
-def test_a_duplicate_waits_for_its_own_end(make: Any) -> None:
+def test_duplicate_returns_the_offsets_of_the_original_batch(make: Any) -> None:
     partition = make(isr=[1])
     append(partition, 3, producer=(7, 0, 0), timestamp=NOW_MS)
     append(partition, 2, producer=(7, 0, 3))
@@ -144,7 +144,7 @@ def test_a_duplicate_waits_for_its_own_end(make: Any) -> None:
     assert code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
-def test_append_times_are_told_where_the_topic_stamps_them(make: Any) -> None:
+def test_append_time_is_returned_only_for_log_append_time_topics(make: Any) -> None:
     stamps = make({"message_timestamp_type": "LogAppendTime"}, isr=[1])
     assert append(stamps, timestamp=55).log_append_time == 55
     keeps = make(isr=[1])
@@ -166,7 +166,7 @@ def test_records_are_deleted_up_to_the_high_watermark(make: Any) -> None:
 
 
 def test_divergence_is_found_by_epoch_and_offset(make: Any) -> None:
-    """Epoch 4 holds 0-4, epoch 6 holds 5-9."""
+    """Epoch 4 has offsets 0 to 4, and epoch 6 has offsets 5 to 9."""
     partition = make(isr=[1])
     append(partition, 5)
     partition.apply(image(isr=[1], leader_epoch=6))
@@ -179,7 +179,7 @@ def test_divergence_is_found_by_epoch_and_offset(make: Any) -> None:
         (7, 6, None),
         (10, 6, None),
         (11, 6, (6, 10)),
-        (3, 5, (4, 5)),  # an epoch that wrote nothing here
+        (3, 5, (4, 5)),  # This log has no records from epoch 5.
     ):
         assert diverging_epoch(partition, offset, epoch) == expected, (offset, epoch)
     assert refusal(diverging_epoch, partition, 3, 7) == ErrorCode.OFFSET_OUT_OF_RANGE

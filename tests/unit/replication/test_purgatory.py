@@ -1,4 +1,4 @@
-"""Purgatory: who is tried when, and that one failure is one failure."""
+"""Tests when the purgatory retries and expires operations, and that failures are isolated."""
 
 import asyncio
 import uuid
@@ -18,7 +18,7 @@ from minikafka.server.replication.purgatory import Purgatory
 
 
 class Parked:
-    """A request that writes down what happens to it."""
+    """A stand-in operation that records the calls that it receives."""
 
     def __init__(self, purgatory: Purgatory, *, fault: Exception | None = None) -> None:
         self.purgatory = purgatory
@@ -43,7 +43,7 @@ class Parked:
 
 
 class ManualLoop:
-    """The time and the timers of a loop."""
+    """A stand-in event loop whose clock and timers the test advances manually."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -86,7 +86,9 @@ def watch(partition: Partition, waiting: Parked | None) -> FetchedPartitions:
     return partitions
 
 
-async def test_a_change_tries_once_a_turn(purgatory: Purgatory, partition: Partition) -> None:
+async def test_several_changes_cause_one_retry_per_loop_iteration(
+    purgatory: Purgatory, partition: Partition
+) -> None:
     fetch, produce = Parked(purgatory), Parked(purgatory)
     for waiting in (fetch, produce):
         purgatory.park(waiting, 60_000)
@@ -112,7 +114,9 @@ async def test_a_watcher_without_a_parked_fetch_is_only_marked(
     assert len(partitions.dirty) == 1
 
 
-async def test_who_was_released_hears_nothing(purgatory: Purgatory, partition: Partition) -> None:
+async def test_released_operation_is_not_retried_or_expired(
+    purgatory: Purgatory, partition: Partition
+) -> None:
     waiting = Parked(purgatory)
     purgatory.park(waiting, 1)
     watch(partition, waiting)
@@ -127,7 +131,7 @@ async def test_who_was_released_hears_nothing(purgatory: Purgatory, partition: P
 
 
 @pytest.mark.parametrize("wait_ms", [-1, 0, 1, 5])
-async def test_the_deadline_comes(purgatory: Purgatory, wait_ms: int) -> None:
+async def test_operation_expires_after_its_timeout(purgatory: Purgatory, wait_ms: int) -> None:
     waiting = Parked(purgatory)
     purgatory.park(waiting, wait_ms)
     assert len(purgatory) == 1
@@ -136,7 +140,7 @@ async def test_the_deadline_comes(purgatory: Purgatory, wait_ms: int) -> None:
     assert len(purgatory) == 0
 
 
-async def test_the_longest_wait_is_possible(purgatory: Purgatory) -> None:
+async def test_maximum_timeout_is_supported(purgatory: Purgatory) -> None:
     waiting = Parked(purgatory)
     purgatory.park(waiting, 2**31 - 1)
     await asyncio.sleep(0)
@@ -145,7 +149,7 @@ async def test_the_longest_wait_is_possible(purgatory: Purgatory) -> None:
     assert waiting.events == ["expired"]
 
 
-async def test_a_failure_is_logged_and_told_to_the_one_that_failed(
+async def test_exception_is_logged_and_fails_only_its_own_operation(
     purgatory: Purgatory, partition: Partition, caplog: pytest.LogCaptureFixture
 ) -> None:
     bad = Parked(purgatory, fault=RuntimeError("broken"))
@@ -165,7 +169,7 @@ async def test_a_failure_is_logged_and_told_to_the_one_that_failed(
     assert [record.getMessage() for record in caplog.records] == ["Parked failed"] * 2
 
 
-def test_each_expires_at_its_own_deadline_though_they_share_a_timer() -> None:
+def test_each_operation_expires_at_its_own_deadline() -> None:
     loop = ManualLoop()
     purgatory = Purgatory(loop)  # type: ignore[arg-type]
     first, second, third, short = (Parked(purgatory) for _ in range(4))
@@ -181,7 +185,7 @@ def test_each_expires_at_its_own_deadline_though_they_share_a_timer() -> None:
     assert (third.events, len(purgatory), loop.timers) == (["expired"], 0, {})
 
 
-def test_waits_of_ever_new_lengths_leave_no_timers_behind() -> None:
+def test_released_operations_leave_no_timers() -> None:
     loop = ManualLoop()
     purgatory = Purgatory(loop)  # type: ignore[arg-type]
     for wait_ms in range(10**9, 10**9 + 1000):

@@ -1,4 +1,4 @@
-"""The replicas of a broker follow the metadata: created, led, deleted, offline, opened again."""
+"""Tests that the replica manager creates, updates and deletes replicas as the metadata changes."""
 
 import asyncio
 import uuid
@@ -37,7 +37,7 @@ def names(broker: Any, number: int = 0) -> list[str]:
     return sorted(path.name for path in broker.paths[number].iterdir() if path.is_dir())
 
 
-async def test_a_new_topic_is_there_at_once(broker: Any) -> None:
+async def test_small_new_topic_is_created_immediately(broker: Any) -> None:
     topic_id = broker.create("orders", 3)
     for index in range(3):
         partition = broker.replicas.find("orders", ZERO_UUID, index)
@@ -47,7 +47,7 @@ async def test_a_new_topic_is_there_at_once(broker: Any) -> None:
     assert len(broker.replicas) == 3
 
 
-async def test_what_is_not_there_is_named_differently(broker: Any) -> None:
+async def test_missing_replica_error_depends_on_the_reason(broker: Any) -> None:
     topic_id = broker.create("orders")
     broker.create("elsewhere", replicas=(2,))
     assert code_of(broker, "unknown") == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -57,7 +57,7 @@ async def test_what_is_not_there_is_named_differently(broker: Any) -> None:
     assert code_of(broker, "elsewhere") == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-async def test_many_new_replicas_do_not_stop_the_loop(broker: Any) -> None:
+async def test_creating_many_replicas_does_not_block_the_event_loop(broker: Any) -> None:
     count = 3 * LOGS_PER_TURN
     broker.create("wide", count)
     broker.create("another", count)
@@ -68,7 +68,7 @@ async def test_many_new_replicas_do_not_stop_the_loop(broker: Any) -> None:
     assert broker.replicas.find("wide", ZERO_UUID, count - 1).is_leader
 
 
-async def test_each_change_does_not_add_a_turn_of_its_own() -> None:
+async def test_creation_queue_runs_once_per_loop_iteration() -> None:
     turn, created = 0, []
     clock = WallClock()
 
@@ -86,7 +86,7 @@ async def test_each_change_does_not_add_a_turn_of_its_own() -> None:
     assert created == list(range(6 * LOGS_PER_TURN))
 
 
-async def test_what_is_deleted_before_its_turn_is_never_made(broker: Any) -> None:
+async def test_topic_deleted_before_its_logs_exist_is_never_created(broker: Any) -> None:
     broker.create("wide", 2 * LOGS_PER_TURN)
     broker.commit(broker.delete_records("wide"))
     for _ in range(5):
@@ -95,8 +95,8 @@ async def test_what_is_deleted_before_its_turn_is_never_made(broker: Any) -> Non
     assert all(name.endswith("-delete") for name in names(broker))
 
 
-@pytest.mark.parametrize("then", ["time passes", "it is made anew", "the broker stops"])
-async def test_many_deleted_logs_go_in_slices(simulated: Any, then: str) -> None:
+@pytest.mark.parametrize("then", ["time passes", "the topic is recreated", "the broker stops"])
+async def test_many_logs_are_deleted_in_slices(simulated: Any, then: str) -> None:
     def left() -> set[str]:
         found = simulated.disk.listdir(str(simulated.paths[0]))
         return {name for name in found if name.startswith("wide-") and not name.endswith("-delete")}
@@ -112,17 +112,17 @@ async def test_many_deleted_logs_go_in_slices(simulated: Any, then: str) -> None
     assert "wide-0" in left()
     if then == "the broker stops":
         await simulated.restart(clean=True)
-        assert not left()  # not even as a stray
+        assert not left()  # No stray directory is left either.
         return
-    if then == "it is made anew":
+    if then == "the topic is recreated":
         simulated.create("wide")
         assert simulated.replicas.partition("wide", 0).log.log_end_offset == 0
     for _ in range(count):
         await asyncio.sleep(0)
-    assert left() == ({"wide-0"} if then == "it is made anew" else set())
+    assert left() == ({"wide-0"} if then == "the topic is recreated" else set())
 
 
-async def test_a_topic_made_anew_within_one_change_starts_empty(broker: Any) -> None:
+async def test_topic_recreated_within_one_change_starts_empty(broker: Any) -> None:
     broker.create("orders")
     old = broker.replicas.partition("orders", 0)
     append(old)
@@ -134,7 +134,7 @@ async def test_a_topic_made_anew_within_one_change_starts_empty(broker: Any) -> 
     assert broker.replicas.find("", old.topic_id, 0) is None
 
 
-async def test_nothing_keeps_a_deleted_partition(broker: Any) -> None:
+async def test_deleted_partition_notifies_and_drops_its_watchers(broker: Any) -> None:
     broker.create("orders")
     partition = broker.replicas.partition("orders", 0)
     partitions = FetchedPartitions()
@@ -143,7 +143,7 @@ async def test_nothing_keeps_a_deleted_partition(broker: Any) -> None:
     partitions.watch_all()
     partitions.dirty.clear()
     broker.commit(broker.delete_records("orders"))
-    assert list(partitions.dirty) == [("orders", 0)]  # told
+    assert list(partitions.dirty) == [("orders", 0)]  # The watcher was notified.
     assert partition.retired
     assert partitions not in partition.watchers
 
@@ -189,7 +189,7 @@ async def test_configs_take_effect_while_it_runs(broker: Any) -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False])
-async def test_a_restart_finds_everything_again(broker: Any, clean: bool) -> None:
+async def test_restart_reopens_all_logs(broker: Any, clean: bool) -> None:
     broker.create("orders", 2)
     append(broker.replicas.partition("orders", 1), 3)
     await broker.restart(clean=clean)
@@ -199,7 +199,7 @@ async def test_a_restart_finds_everything_again(broker: Any, clean: bool) -> Non
     assert partition.high_watermark == 3
 
 
-async def test_a_log_of_nobody_is_set_aside(broker: Any) -> None:
+async def test_log_of_an_unknown_topic_is_marked_stray(broker: Any) -> None:
     broker.create("orders")
     broker.create("kept")
     await broker.close()
@@ -212,7 +212,7 @@ async def test_a_log_of_nobody_is_set_aside(broker: Any) -> None:
 # --- directories that fail
 
 
-async def test_a_failed_directory_takes_only_its_own_partitions(two_disks: Any) -> None:
+async def test_directory_failure_affects_only_its_own_partitions(two_disks: Any) -> None:
     two_disks.create("orders", 4)
     first, second = two_disks.replicas.log_manager.online_directories
     lost = {partition.index for partition in two_disks.replicas.in_directory(first)}
@@ -231,13 +231,13 @@ async def test_a_failed_directory_takes_only_its_own_partitions(two_disks: Any) 
     await first.close(clean=False)
 
 
-async def test_what_was_lost_with_a_directory_can_be_deleted_and_made_again(
+async def test_topic_in_a_failed_directory_can_be_recreated(
     two_disks: Any,
 ) -> None:
     two_disks.create("orders", 2)
     first, second = two_disks.replicas.log_manager.online_directories
     two_disks.replicas.directory_failed(first, IO_ERROR)
-    two_disks.change("orders", 0, isr=[1])  # follows an offline replica, to no effect
+    two_disks.change("orders", 0, isr=[1])  # A change to an offline replica has no effect.
     two_disks.commit(two_disks.delete_records("orders"))
     assert code_of(two_disks, "orders") == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     two_disks.create("orders", 2)
@@ -245,7 +245,7 @@ async def test_what_was_lost_with_a_directory_can_be_deleted_and_made_again(
     await first.close(clean=False)
 
 
-async def test_a_log_that_cannot_be_made_takes_its_directory_offline(broker: Any) -> None:
+async def test_failed_log_creation_takes_the_directory_offline(broker: Any) -> None:
     (directory,) = broker.replicas.log_manager.online_directories
     (broker.paths[0] / "orders-0").write_text("in the way")
     broker.create("orders")
@@ -254,6 +254,6 @@ async def test_a_log_that_cannot_be_made_takes_its_directory_offline(broker: Any
     await directory.close(clean=False)
 
 
-async def test_the_logs_are_real(broker: Any) -> None:
+async def test_replicas_use_partition_logs(broker: Any) -> None:
     broker.create("orders")
     assert isinstance(broker.replicas.partition("orders", 0).log, PartitionLog)

@@ -1,4 +1,4 @@
-"""The rate of throttled replication, second by second."""
+"""Tests how the replication quota measures rates and computes throttle times."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def test_without_a_limit_nothing_is_exceeded() -> None:
     assert made.throttle_time_ms(0) == 0
 
 
-def test_the_first_second_counts_whole() -> None:
+def test_rate_is_measured_over_at_least_one_sample() -> None:
     made = quota(1000)
     made.record(1000, 0)
     assert not made.is_exceeded(0)
@@ -29,7 +29,7 @@ def test_the_first_second_counts_whole() -> None:
 
 
 @pytest.mark.parametrize(("recorded", "expected"), [(1000, 0), (1500, 1500), (5000, 5000)])
-def test_it_is_free_again_when_the_rate_is(recorded: int, expected: int) -> None:
+def test_throttle_time_ends_when_the_rate_reaches_the_limit(recorded: int, expected: int) -> None:
     made = quota(1000)
     made.record(recorded, 0)
     assert made.throttle_time_ms(0) == expected
@@ -38,13 +38,13 @@ def test_it_is_free_again_when_the_rate_is(recorded: int, expected: int) -> None
         assert made.throttle_time_ms(expected - 1) == 1
 
 
-def test_what_is_older_than_the_window_is_forgotten() -> None:
+def test_samples_older_than_the_window_are_dropped() -> None:
     made = quota(1)
     made.record(10**6, 5)
     made.record(7, 1005)
     assert made.throttle_time_ms(5) == 11_000
     assert made.is_exceeded(11_004)
-    # Of the last ten seconds there are the seven bytes.
+    # Only the seven bytes remain in the window.
     assert not made.is_exceeded(11_005)
     made.record(4, 11_500)
     assert made.is_exceeded(11_500)
@@ -58,7 +58,7 @@ def test_a_limit_of_zero_waits_for_the_window() -> None:
     assert made.throttle_time_ms(11_000) == 0
 
 
-def test_over_a_long_time_the_limit_is_the_rate() -> None:
+def test_long_term_rate_equals_the_limit() -> None:
     made = quota(50_000)
     now_ms = copied = 0
     while now_ms < 120_000:

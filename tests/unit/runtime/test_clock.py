@@ -1,4 +1,4 @@
-"""Clocks: age may be moved by days, in order, while the loop's own time stays."""
+"""Tests that the `AgeClock` can advance by days and fire timers in order, without real waiting."""
 
 import asyncio
 
@@ -27,8 +27,8 @@ async def test_advancing_fires_in_order_of_age_and_moves_the_wall_clock() -> Non
     clock.call_later(30 * DAY_MS, lambda: note("never"))
     assert await clock.advance(7 * DAY_MS) == 4
     assert events == [("a", 1), ("b", 2), ("c", 3), ("d", 4)]
-    # Both clocks count whole milliseconds and tick at different instants: the days that pass at
-    # once may look one short on the other clock.
+    # Both clocks count whole milliseconds but tick at different instants, so the wall clock may
+    # appear to advance by one millisecond less.
     assert 7 * DAY_MS - 1 <= wall.now_ms() - wall_before < 7 * DAY_MS + 5000
     assert loop.time() - loop_before < 5
     clock.close()
@@ -62,7 +62,7 @@ async def test_a_cancelled_timer_does_not_fire_and_is_not_counted() -> None:
     assert events == ["kept"]
 
 
-async def test_time_that_passes_by_itself_fires_timers_too() -> None:
+async def test_timers_also_fire_in_real_time() -> None:
     clock = AgeClock(asyncio.get_running_loop())
     fired = asyncio.Event()
     clock.call_later(50, lambda: None)

@@ -1,4 +1,4 @@
-"""The HTTP server of probes and scrapes against clients that are wrong, slow or many."""
+"""Tests the HTTP server for probes and metrics with invalid, slow and numerous clients."""
 
 import socket
 from contextlib import ExitStack, closing
@@ -32,8 +32,8 @@ def ask(client, request):
         (b"GET /a?verbose HTTP/1.1\r\nHost: x\r\n\r\n", 200, b"\r\n\r\n/a"),
         (b"GET /a HTTP/1.0\n\n", 200, b"\r\n\r\n/a"),
         (b"HEAD /a HTTP/1.1\r\n\r\n", 200, b"\r\n\r\n"),
-        (b"POST /a HTTP/1.1\r\n\r\n", 405, b"HEAD\n"),
-        (b"\x16\x03\xff\n\n", 400, b"HTTP/1.1\n"),
+        (b"POST /a HTTP/1.1\r\n\r\n", 405, b"HEAD are allowed\n"),
+        (b"\x16\x03\xff\n\n", 400, b"HTTP/1.1 requests\n"),
         (b"GET /".ljust(16 << 10, b"a"), 431, b"too long\n"),
     ],
     ids=["query", "bare lines", "head", "post", "no http", "huge"],
@@ -44,13 +44,13 @@ async def test_each_request_gets_its_status(connect, request_bytes, status, end)
     assert response.endswith(end)
 
 
-async def test_silent_connections_make_room_for_a_probe(connect):
+async def test_idle_connections_are_evicted_for_a_probe(connect):
     silent = [connect() for _ in range(3 * CONNECTIONS_MAX)]
     assert ask(connect(), b"GET /probe HTTP/1.1\r\n\r\n").endswith(b"/probe")
     assert silent[0].recv(1) == b""
 
 
-async def test_who_does_not_read_holds_nobody_up_and_gets_all_later(connect):
+async def test_slow_reader_does_not_block_other_clients(connect):
     slow = connect()
     slow.sendall(b"GET /large HTTP/1.1\r\n\r\n")
     assert ask(connect(), b"GET /probe HTTP/1.1\r\n\r\n").endswith(b"/probe")

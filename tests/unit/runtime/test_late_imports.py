@@ -1,4 +1,4 @@
-"""Modules that are imported late are those of the start, whatever has become of their files."""
+"""Tests that lazy imports use the code from startup, even if the files change or disappear."""
 
 import importlib
 import shutil
@@ -15,7 +15,7 @@ from minikafka.runtime.late_imports import pin_modules
 
 @pytest.fixture
 def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """An imported package `lately` with modules that are not."""
+    """An imported package `lately` that has modules which are not imported yet."""
     path = tmp_path / "lately"
     for name in ("__init__", "early", "late", "rooms/__init__", "rooms/late", "unwanted/__init__"):
         file = path / f"{name}.py"
@@ -47,8 +47,10 @@ def imported(name: str) -> ModuleType:
 
 
 @pytest.mark.parametrize("mode", [None, *PycInvalidationMode])
-async def test_the_files_may_go(package: Path, mode: PycInvalidationMode | None) -> None:
-    """However Python has compiled them."""
+async def test_pinned_modules_import_after_their_files_are_deleted(
+    package: Path, mode: PycInvalidationMode | None
+) -> None:
+    """Pinning must work with every kind of `.pyc` file, and without one."""
     if mode is not None:
         compile_all(package, mode)
     await pin_modules(["lately"])
@@ -58,7 +60,7 @@ async def test_the_files_may_go(package: Path, mode: PycInvalidationMode | None)
     assert late.__file__ == str(package / "rooms" / "late.py")
 
 
-async def test_tracebacks_name_where_a_moved_file_is_now(package: Path) -> None:
+async def test_tracebacks_show_the_current_path_of_a_moved_file(package: Path) -> None:
     source = package / "late.py"
     source.write_text("def version(): return 'old'\n")
     compile(str(source), dfile="/elsewhere/late.py")
@@ -66,13 +68,13 @@ async def test_tracebacks_name_where_a_moved_file_is_now(package: Path) -> None:
     assert imported("lately.late").version.__code__.co_filename == str(source)
 
 
-async def test_the_files_may_be_of_another_version(package: Path) -> None:
+async def test_pinned_modules_ignore_an_upgrade(package: Path) -> None:
     await pin_modules(["lately"])
     (package / "late.py").write_text("VERSION = 'new, and longer'\n")
     assert imported("lately.late").VERSION == "old"
 
 
-async def test_compiled_files_of_another_source_do_not_count(package: Path) -> None:
+async def test_stale_pyc_files_are_ignored(package: Path) -> None:
     late = package / "late.py"
     for mode in (PycInvalidationMode.TIMESTAMP, PycInvalidationMode.CHECKED_HASH):
         late.write_text("VERSION = 'older'\n")
@@ -83,7 +85,7 @@ async def test_compiled_files_of_another_source_do_not_count(package: Path) -> N
         del sys.modules["lately.late"]
 
 
-async def test_what_is_not_needed_is_not_read_and_others_are_imported(
+async def test_excluded_packages_are_not_pinned_and_others_are_imported(
     package: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delitem(sys.modules, "colorsys", raising=False)
@@ -95,7 +97,7 @@ async def test_what_is_not_needed_is_not_read_and_others_are_imported(
         imported("lately.unwanted")
 
 
-async def test_files_that_go_meanwhile_are_told(
+async def test_files_that_disappear_during_pinning_cause_a_warning(
     package: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     reading = pin_modules(["lately"])

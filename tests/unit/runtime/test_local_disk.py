@@ -1,4 +1,4 @@
-"""The disk of production: appends, regions that outlive their file, descriptors, replacement."""
+"""Tests `LocalDisk`: appends, file regions, the descriptor cache and atomic replacement."""
 
 import asyncio
 import errno
@@ -127,7 +127,7 @@ def test_truncate_never_extends(disk: LocalDisk, tmp_path: Path) -> None:
     assert (tmp_path / "data").stat().st_size == 4
 
 
-def test_descriptors_stay_below_the_limit_and_come_back(tmp_path: Path) -> None:
+def test_descriptors_stay_below_the_limit_and_are_reopened(tmp_path: Path) -> None:
     disk = LocalDisk(open_files_max=4)
     before = open_descriptors()
     files = [disk.open(f"{tmp_path}/{number}") for number in range(20)]
@@ -168,7 +168,7 @@ async def test_fsync_returns_and_the_file_can_be_closed_meanwhile(
     assert not file.is_pinned
 
 
-async def test_replacement_is_whole_and_leaves_no_temporary_file(
+async def test_replace_is_atomic_and_leaves_no_temporary_file(
     disk: LocalDisk, tmp_path: Path
 ) -> None:
     path = f"{tmp_path}/checkpoint"
@@ -180,7 +180,7 @@ async def test_replacement_is_whole_and_leaves_no_temporary_file(
     assert disk.listdir(str(tmp_path)) == ["checkpoint"]
 
 
-async def test_removal_takes_trees_and_passes_over_what_is_gone(
+async def test_remove_deletes_trees_and_skips_missing_paths(
     disk: LocalDisk, tmp_path: Path
 ) -> None:
     (tmp_path / "tree" / "deep").mkdir(parents=True)
@@ -217,7 +217,7 @@ async def test_a_flush_does_not_wait_for_a_removal(
     assert disk.listdir(str(tmp_path)) == ["checkpoint"]
 
 
-async def test_many_paths_are_made_durable_and_missing_ones_passed_over(
+async def test_sync_paths_handles_many_paths_and_skips_missing_ones(
     disk: LocalDisk, tmp_path: Path
 ) -> None:
     paths = []
@@ -228,7 +228,7 @@ async def test_many_paths_are_made_durable_and_missing_ones_passed_over(
     assert len(disk.listdir(str(tmp_path))) == 100
 
 
-def test_a_lock_is_held_by_one(disk: LocalDisk, tmp_path: Path) -> None:
+def test_lock_is_exclusive(disk: LocalDisk, tmp_path: Path) -> None:
     lock = disk.lock(f"{tmp_path}/.lock")
     with pytest.raises(BlockingIOError):
         disk.lock(f"{tmp_path}/.lock")
@@ -252,9 +252,7 @@ def test_names_come_sorted_with_their_status(disk: LocalDisk, tmp_path: Path) ->
     assert disk.free_space(str(tmp_path)) > 0
 
 
-def test_a_growing_file_has_room_reserved_until_it_is_trimmed(
-    disk: LocalDisk, tmp_path: Path
-) -> None:
+def test_growing_file_is_preallocated_until_it_is_trimmed(disk: LocalDisk, tmp_path: Path) -> None:
     path = tmp_path / "log"
     file = disk.open(str(path))
     while file.size < 20 << 20:
@@ -273,5 +271,5 @@ def test_a_growing_file_has_room_reserved_until_it_is_trimmed(
 
 
 def allocated(path: Path) -> int:
-    """Bytes that the file takes on the disk."""
+    """Return the number of bytes allocated to the file on disk."""
     return path.stat().st_blocks * 512

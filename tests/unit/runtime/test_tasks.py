@@ -1,4 +1,4 @@
-"""Scopes: failures are told at once, nothing is left running."""
+"""Tests that a `Scope` reports task failures immediately and leaves no task running."""
 
 import asyncio
 import sys
@@ -17,7 +17,7 @@ class Reports:
         self.seen.append((name, repr(failure)))
 
 
-async def test_a_failure_is_reported_and_others_go_on() -> None:
+async def test_failure_is_reported_and_other_tasks_continue() -> None:
     reports = Reports()
     scope = Scope("host", reports)
     goes_on = asyncio.Event()
@@ -93,7 +93,7 @@ async def test_a_task_may_close_its_own_scope() -> None:
     assert len(scope) == 0
 
 
-async def test_what_a_task_was_to_await_is_closed_if_it_never_begins() -> None:
+async def test_awaitable_is_closed_if_its_task_never_starts() -> None:
     async def outer(inner):
         await inner
 
@@ -105,7 +105,7 @@ async def test_what_a_task_was_to_await_is_closed_if_it_never_begins() -> None:
 
 @pytest.mark.parametrize("factory", ["eager", "lazy"])
 async def test_under_a_task_factory_a_task_begins_after_spawn(factory: str) -> None:
-    # Not asyncio's own eager factory: under uvloop that of 3.13.0 creates no task at all.
+    # Avoid asyncio's eager task factory, which creates no task under uvloop on Python 3.13.0.
     options = {"eager_start": True} if factory == "eager" and sys.version_info >= (3, 12) else {}
     asyncio.get_running_loop().set_task_factory(
         lambda loop, coroutine, **_: asyncio.Task(coroutine, loop=loop, **options)

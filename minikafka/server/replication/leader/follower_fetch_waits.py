@@ -65,7 +65,7 @@ class FollowerFetchWaits:
         return self.max_wait_ms(replica_id, wait_ms)
 
     def max_wait_ms(self, replica_id: int, wanted_ms: int) -> int:
-        """Return `wanted_ms`, or a shorter wait if the follower is expected for some partition."""
+        """Return `wanted_ms`, or less if the follower has yet to fetch a new partition."""
         expected = self._expected.get(replica_id)
         if not expected:
             return wanted_ms

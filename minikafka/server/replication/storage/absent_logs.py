@@ -54,7 +54,7 @@ class AbsentLogs:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every directory of `log.dirs` is online."""
+        """Whether every directory in `log.dirs` is online."""
         return len(self._online()) == self._log_dirs_count
 
     def find(

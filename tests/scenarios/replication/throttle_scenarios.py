@@ -1,9 +1,14 @@
-"""Replicas that are moved come at the rate that is set, and nobody else has to wait for it."""
+"""Scenarios in which reassigned replicas are throttled without slowing down producers."""
 
 import asyncio
 
 from harness.replicated import TOPIC, World
-from scenarios.replication.replication_stories import NONE, isr, opened, settled
+from scenarios.replication.replication_scenarios import (
+    NONE,
+    isr,
+    start_cluster,
+    wait_until_caught_up,
+)
 
 TOPIC_CONFIGS, BROKER_CONFIGS = 2, 4
 RATE = 20_000
@@ -13,7 +18,7 @@ WHOLE_S = BATCHES * len(BATCH) / RATE
 
 
 async def moved(world: World) -> float:
-    """Take broker 3 in as a replica while others produce; the seconds until it is in sync."""
+    """Add broker 3 as a replica while producing. Return the seconds until it joins the ISR."""
     began = world.loop.now
     world.change(replicas=[1, 2, 3], adding_replicas=[3])
     while isr(world) != [1, 2, 3]:
@@ -26,33 +31,33 @@ async def moved(world: World) -> float:
 
 
 async def filled(world: World) -> None:
-    await opened(world, 1, 2)
+    await start_cluster(world, 1, 2)
     for _ in range(BATCHES):
         await world.produce(1, BATCH)
 
 
-async def a_move_without_a_throttle_takes_a_moment(world: World) -> None:
+async def unthrottled_reassignment_is_fast(world: World) -> None:
     await filled(world)
-    # Without a rate, or without replicas that it is for.
+    # A throttle needs both a rate and a list of replicas, and each side has only one of them.
     world.configure(TOPIC_CONFIGS, TOPIC, leader_replication_throttled_replicas="*")
     world.configure(BROKER_CONFIGS, "3", follower_replication_throttled_rate="1")
     assert await moved(world) < 1
 
 
-async def a_leader_sends_at_its_rate(world: World) -> None:
+async def leader_throttle_limits_the_rate(world: World) -> None:
     await filled(world)
     world.configure(TOPIC_CONFIGS, TOPIC, leader_replication_throttled_replicas="0:1,7:2")
     world.configure(BROKER_CONFIGS, "1", leader_replication_throttled_rate=str(RATE))
-    # What it sends to those in sync counts, too, without having to wait.
+    # Traffic to in-sync followers counts against the quota, but is never delayed.
     assert 0.8 * WHOLE_S <= await moved(world) <= 1.3 * WHOLE_S
 
 
-async def a_follower_fetches_at_its_rate(world: World) -> None:
+async def follower_throttle_limits_the_rate(world: World) -> None:
     await filled(world)
     world.configure(TOPIC_CONFIGS, TOPIC, follower_replication_throttled_replicas="0:3")
     world.configure(BROKER_CONFIGS, "", follower_replication_throttled_rate=str(RATE))
     assert 0.8 * WHOLE_S <= await moved(world) <= 1.3 * WHOLE_S
-    # In sync it is left alone.
+    # The follower is no longer throttled once it is in sync.
     began = world.loop.now
     for _ in range(BATCHES):
         assert (await world.produce(1, BATCH))[0] == NONE
@@ -60,7 +65,7 @@ async def a_follower_fetches_at_its_rate(world: World) -> None:
     assert isr(world) == [1, 2, 3]
 
 
-async def a_throttle_that_is_taken_away_holds_nobody_back(world: World) -> None:
+async def removing_a_throttle_takes_effect_immediately(world: World) -> None:
     await filled(world)
     world.configure(TOPIC_CONFIGS, TOPIC, leader_replication_throttled_replicas="*")
     world.configure(BROKER_CONFIGS, "", leader_replication_throttled_rate="1")
@@ -71,12 +76,12 @@ async def a_throttle_that_is_taken_away_holds_nobody_back(world: World) -> None:
     assert await world.until(lambda: isr(world) == [1, 2, 3]) < 1
 
 
-async def the_number_of_fetchers_changes(world: World) -> None:
-    """Partitions go on from where they are, on other connections."""
+async def replication_continues_when_the_fetcher_count_changes(world: World) -> None:
+    """Partitions move to other fetchers and resume from their current offsets."""
     for node in world.nodes.values():
         await node.start()
     world.create(1, 2, 3, partitions=6)
-    await settled(world, 6)
+    await wait_until_caught_up(world, 6)
     for number, count in enumerate(("4", "2", "5", "1")):
         for index in range(6):
             acked = await asyncio.gather(
@@ -89,13 +94,13 @@ async def the_number_of_fetchers_changes(world: World) -> None:
         values = [b"%d" % (number // 2) for number in range(8)]
         for node in world.nodes.values():
             assert node.values(index) == values
-    assert world.story == []
+    assert world.controller_log == []
 
 
-STORIES = [
-    a_move_without_a_throttle_takes_a_moment,
-    a_leader_sends_at_its_rate,
-    a_follower_fetches_at_its_rate,
-    a_throttle_that_is_taken_away_holds_nobody_back,
-    the_number_of_fetchers_changes,
+SCENARIOS = [
+    unthrottled_reassignment_is_fast,
+    leader_throttle_limits_the_rate,
+    follower_throttle_limits_the_rate,
+    removing_a_throttle_takes_effect_immediately,
+    replication_continues_when_the_fetcher_count_changes,
 ]

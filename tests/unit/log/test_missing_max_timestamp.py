@@ -1,5 +1,6 @@
-"""Compressed batches whose producer left MaxTimestamp out of the header (Sarama before 1.45.1): the
-log knows the time of their records, as Apache Kafka's does.
+"""Tests compressed batches that have no MaxTimestamp, as sent by Sarama before 1.45.1.
+
+Like Apache Kafka, the log must use the timestamps of the records.
 """
 
 import shutil
@@ -23,7 +24,7 @@ def accept(sent: bytes) -> tuple[memoryview, BatchHeader]:
 
 
 @pytest.mark.parametrize("left_out", [-1, 0, 7, WALL_MS - 1])
-def test_the_header_gets_the_time_of_its_records(left_out: int) -> None:
+def test_missing_max_timestamp_is_computed_from_the_records(left_out: int) -> None:
     stored, header = accept(gzipped(THREE, max_timestamp=left_out))
     assert header.max_timestamp == WALL_MS + 10
     assert bytes(stored) == gzipped(THREE, max_timestamp=WALL_MS + 10)
@@ -36,7 +37,7 @@ def test_the_first_timestamp_may_be_missing_too(left_out: int) -> None:
     assert header.max_timestamp == WALL_MS + 1
 
 
-def test_records_without_any_time_stay_so() -> None:
+def test_batch_without_any_timestamp_is_unchanged() -> None:
     sent = gzipped(base_timestamp=-1)
     assert accept(sent)[0] == sent
 
@@ -44,7 +45,7 @@ def test_records_without_any_time_stay_so() -> None:
 @pytest.mark.parametrize(
     ("first", "stored"), [(WALL_MS - HOUR_MS, WALL_MS - HOUR_MS), (0, -1), (-1, -1)]
 )
-def test_without_the_codec_the_first_record_tells(
+def test_base_timestamp_is_used_if_the_codec_is_not_installed(
     monkeypatch: pytest.MonkeyPatch, first: int, stored: int
 ) -> None:
     for package in ("cramjam", "lz4", "lz4.frame"):
@@ -59,8 +60,8 @@ def test_without_the_codec_the_first_record_tells(
 
 
 @pytest.mark.parametrize("left_out", [-1, 0])
-def test_time_finds_and_keeps_them(tmp_path: Path, left_out: int) -> None:
-    """In the leader's log, in a follower's, and in one that is recovered after a crash."""
+def test_lookup_and_retention_use_the_computed_timestamp(tmp_path: Path, left_out: int) -> None:
+    """The timestamp must be used on the leader, on a follower, and after crash recovery."""
     leader = open_log(tmp_path / "t-0", retention_ms=HOUR_MS)
     sent = accept(gzipped(THREE, max_timestamp=left_out))[0]
     append(leader, sent)
@@ -69,10 +70,10 @@ def test_time_finds_and_keeps_them(tmp_path: Path, left_out: int) -> None:
     shutil.copytree(tmp_path / "t-0", tmp_path / "t-2")
     recovered = open_log(tmp_path / "t-2", retention_ms=HOUR_MS)
     for log in (leader, follower, recovered):
-        require_times(log)
+        assert_timestamps_are_used(log)
 
 
-def require_times(log: PartitionLog) -> None:
+def assert_timestamps_are_used(log: PartitionLog) -> None:
     assert log.delete_old_segments(WALL_MS + HOUR_MS, 3) == 0
     found = [log.reader.lookup_timestamp(WALL_MS + ms, 3) for ms in (-HOUR_MS, 6, 11)]
     assert [entry and entry.offset for entry in found] == [0, 2, None]
@@ -85,10 +86,10 @@ def require_times(log: PartitionLog) -> None:
 
 @pytest.mark.parametrize("left_out", [-1, 0])
 @pytest.mark.parametrize("clean", [True, False])
-def test_logs_of_version_0_1_0_go_by_the_first_record(
+def test_logs_from_version_0_1_0_use_the_base_timestamp(
     tmp_path: Path, left_out: int, *, clean: bool
 ) -> None:
-    """It stored such batches as they came; a follower may still get them from one that does."""
+    """Version 0.1.0 stored such batches unchanged, and a follower may still fetch them from it."""
     sent = memoryview(bytearray(gzipped(THREE, max_timestamp=left_out)))
     older = open_log(tmp_path / "t-0", index_interval_bytes=1)
     for _ in range(3):

@@ -1,4 +1,4 @@
-"""A lack of descriptors refuses what needs one, wherever it strikes, and damages nothing."""
+"""Tests that running out of file descriptors fails an operation without damaging the log."""
 
 import errno
 import os
@@ -14,8 +14,8 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.server.log.partition_log import PartitionLog
 
 
-class Lack:
-    """The system's `open` and `listdir`, failing from the nth call on until `ends`."""
+class DescriptorShortage:
+    """Makes `os.open` and `os.listdir` fail after `calls_left` calls, until `ends` is called."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, calls_left: int) -> None:
         self.calls_left = calls_left
@@ -46,8 +46,8 @@ def abort(log: PartitionLog, producer_id: int, timestamp: int) -> None:
     append(log, marker(producer_id, 0, committed=False, timestamp=timestamp))
 
 
-def story(log: PartitionLog) -> list[Callable[[], object]]:
-    """Each step is whole or nothing."""
+def operations(log: PartitionLog) -> list[Callable[[], object]]:
+    """Return log operations that must each either succeed completely or have no effect."""
     later = NOW_MS + 5000
     return [
         lambda: log.reader.lookup_timestamp(NOW_MS, 99),
@@ -66,8 +66,8 @@ def outcome(directory: Path, monkeypatch: pytest.MonkeyPatch, calls: int) -> tup
     log.close()
     log = opened(directory, clean=True)
     with monkeypatch.context() as patch:
-        lack, results = Lack(patch, calls), []
-        for step in story(log):
+        lack, results = DescriptorShortage(patch, calls), []
+        for step in operations(log):
             try:
                 results.append(step())
             except OSError:
@@ -80,7 +80,7 @@ def outcome(directory: Path, monkeypatch: pytest.MonkeyPatch, calls: int) -> tup
     return lack.has_struck, found
 
 
-def test_a_lack_at_any_call_changes_nothing_but_the_time(
+def test_retry_after_a_descriptor_shortage_gives_the_same_result(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     _, expected = outcome(tmp_path / "whole", monkeypatch, -1)
@@ -93,16 +93,16 @@ def test_a_lack_at_any_call_changes_nothing_but_the_time(
 
 
 @pytest.mark.parametrize("calls", range(6))
-def test_the_first_append_after_a_start_is_whole_or_nothing(
+def test_first_append_after_a_restart_is_atomic(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, calls: int
 ) -> None:
-    """The indexes are still on disk then, and an abort needs all three."""
+    """After a restart, no index is loaded yet, and an abort marker needs all three."""
     log = opened(tmp_path, clean=False)
     abort(log, 1, NOW_MS)
     append(log, batch(producer=(2, 0, 0), transactional=True))
     log.close()
     log = opened(tmp_path, clean=True)
-    lack = Lack(monkeypatch, calls)
+    lack = DescriptorShortage(monkeypatch, calls)
     try:
         append(log, marker(2, 0, committed=False))
     except OSError:
@@ -115,13 +115,13 @@ def test_the_first_append_after_a_start_is_whole_or_nothing(
     log.close()
 
 
-def test_a_disk_whose_lender_has_no_open_file_uses_its_own(
+def test_disk_evicts_its_own_file_if_the_lender_has_none(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As the metadata's disk of a node that is only a controller."""
+    """This is the situation of the metadata disk on a node that is only a controller."""
     disk = LocalDisk(lender=LocalDisk())
     file = disk.open(f"{tmp_path}/log")
-    lack, real_close = Lack(monkeypatch, 0), os.close
+    lack, real_close = DescriptorShortage(monkeypatch, 0), os.close
     monkeypatch.setattr(os, "close", lambda fd: (real_close(fd), lack.ends()))
     disk.replace_atomically_now(f"{tmp_path}/quorum-state", b"voted")
     assert lack.has_struck
@@ -135,7 +135,7 @@ async def test_a_flush_waits_for_a_descriptor(
     disk = LocalDisk(open_files_max=1)
     log = open_log(tmp_path / "t-0", disk=disk)
     append(log, batch())
-    disk.open(f"{tmp_path}/other").close()  # takes the log's descriptor
+    disk.open(f"{tmp_path}/other").close()  # This evicts the log's descriptor.
     real_open, refusals = os.open, iter(range(3))
 
     def open_later(*arguments: Any) -> int:
@@ -149,7 +149,7 @@ async def test_a_flush_waits_for_a_descriptor(
     disk.close()
 
 
-def test_regions_beyond_the_limit_are_read_or_lost_but_never_wrong(tmp_path: Path) -> None:
+def test_regions_beyond_the_descriptor_limit_never_return_wrong_data(tmp_path: Path) -> None:
     disk, regions = LocalDisk(open_files_max=2), []
     files = [disk.open(f"{tmp_path}/{number}") for number in range(9)]
     for number, file in enumerate(files):

@@ -1,4 +1,4 @@
-"""Ports that are bound at the start and listened on only when the broker is ready."""
+"""Tests ports that are bound at startup but only accept connections once the broker is ready."""
 
 import socket
 

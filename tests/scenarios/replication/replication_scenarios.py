@@ -1,7 +1,7 @@
-"""What three brokers and their logs go through; the brokers' code is that of production.
+"""Replication scenarios for three simulated brokers that run the production code.
 
-Each story is run on several seeds, which change the order of all that happens at once. The same
-stories find the bugs that `tests/mutants` plants.
+Each scenario runs with several seeds, which change the order of concurrent events. `tests/mutants`
+uses the same scenarios to detect planted bugs.
 """
 
 import asyncio
@@ -29,16 +29,16 @@ from minikafka.records.builder import build_batch
 NONE = ErrorCode.NONE
 
 
-async def opened(world: World, *replicas: int, **config: str) -> None:
-    """All brokers up, the topic led by the first replica, every follower there."""
+async def start_cluster(world: World, *replicas: int, **config: str) -> None:
+    """Start all brokers, create the topic, and wait until all followers have fetched it."""
     for node in world.nodes.values():
         await node.start()
     world.create(*(replicas or (1, 2, 3)), **config)
-    await settled(world)
+    await wait_until_caught_up(world)
 
 
-async def settled(world: World, partitions: int = 1) -> None:
-    """Every replica follows the partition's leader to its end."""
+async def wait_until_caught_up(world: World, partitions: int = 1) -> None:
+    """Wait until every replica has caught up with its partition's leader."""
 
     def is_level() -> bool:
         for index in range(partitions):
@@ -68,8 +68,8 @@ def isr(world: World, index: int = 0) -> list[int]:
     return sorted(world.image.topics[TOPIC].partitions[index].isr)
 
 
-async def fetched_end(world: World, node_id: int, timestamp: int = -1) -> tuple[int, int]:
-    """(error, offset) of ListOffsets at a broker."""
+async def list_offset(world: World, node_id: int, timestamp: int = -1) -> tuple[int, int]:
+    """Send ListOffsets to a broker and return (error code, offset)."""
     wanted = ListOffsetsPartition(partition_index=0, timestamp=timestamp)
     request = ListOffsetsRequest(
         replica_id=-1, topics=[ListOffsetsTopic(name=TOPIC, partitions=[wanted])]
@@ -80,7 +80,7 @@ async def fetched_end(world: World, node_id: int, timestamp: int = -1) -> tuple[
 
 
 async def fetch(world: World, node_id: int, offset: int, **fields: Any) -> Any:
-    """One partition's answer to a sessionless fetch."""
+    """Send a fetch without a session and return the partition's response."""
     replica = fields.pop("replica", None)
     rack = fields.pop("rack", "")
     request = FetchRequest(
@@ -104,27 +104,27 @@ async def fetch(world: World, node_id: int, offset: int, **fields: Any) -> Any:
     return response.responses[0].partitions[0]
 
 
-# -- the usual day ------------------------------------------------------------------------------
+# -- normal operation ---------------------------------------------------------------------------
 
 
-async def followers_have_what_is_acknowledged(world: World) -> None:
-    await opened(world)
+async def followers_have_all_acknowledged_records(world: World) -> None:
+    await start_cluster(world)
     for number in range(20):
         value = b"v%d" % number
         assert await world.produce(1, value) == (NONE, number)
         for node in world.nodes.values():
             assert node.values()[number:] == [value]
         assert world.nodes[1].values(committed=True)[number:] == [value]
-    # Followers hear of the last high watermark with the end of their parked fetch.
+    # The followers learn the final high watermark when their waiting fetches time out.
     await world.until(lambda: all(n.partition().high_watermark == 20 for n in world.nodes.values()))
     logs = [node.values() for node in world.nodes.values()]
     assert logs[0] == logs[1] == logs[2]
     assert [node.epochs() for node in world.nodes.values()] == [[(0, 0)]] * 3
-    assert world.story == []
+    assert world.controller_log == []
 
 
 async def a_produce_waits_for_the_slowest_in_the_isr(world: World) -> None:
-    await opened(world)
+    await start_cluster(world)
     world.loop.network.cut("b1", "b3")
     waiting = asyncio.ensure_future(world.produce(1, b"a"))
     await asyncio.sleep(2)
@@ -137,19 +137,19 @@ async def a_produce_waits_for_the_slowest_in_the_isr(world: World) -> None:
     assert world.nodes[3].values() == [b"a"]
 
 
-async def many_produces_wait_at_once(world: World) -> None:
-    await opened(world)
+async def many_produces_wait_concurrently(world: World) -> None:
+    await start_cluster(world)
     produces = [world.produce(1, b"v%d" % number) for number in range(30)]
     answers = await asyncio.gather(*produces)
     assert sorted(offset for _, offset in answers) == list(range(30))
     assert {code for code, _ in answers} == {NONE}
-    await settled(world)
+    await wait_until_caught_up(world)
     assert world.nodes[2].values() == world.nodes[3].values() == world.nodes[1].values()
 
 
-async def followers_learn_of_data_at_once(world: World) -> None:
-    """Data wakes a parked fetch; a high watermark that moves does not, as in Kafka."""
-    await opened(world)
+async def append_wakes_waiting_follower_fetches(world: World) -> None:
+    """As in Kafka, new data wakes a waiting follower fetch, but a new high watermark does not."""
+    await start_cluster(world)
     await asyncio.sleep(6.2)
     began = world.loop.now
     assert await world.produce(1, b"a") == (NONE, 0)
@@ -159,8 +159,8 @@ async def followers_learn_of_data_at_once(world: World) -> None:
     assert 0.4 < took_s < 0.6
 
 
-async def high_watermarks_never_pass_the_own_end(world: World) -> None:
-    await opened(world)
+async def follower_high_watermark_never_exceeds_its_log_end(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
     world.nodes[3].crash()
     world.change(isr=[1, 2])
@@ -176,12 +176,12 @@ async def high_watermarks_never_pass_the_own_end(world: World) -> None:
     await world.until(is_back)
 
 
-# -- leaders die --------------------------------------------------------------------------------
+# -- leader failures ----------------------------------------------------------------------------
 
 
-async def the_old_leader_cuts_what_only_it_had(world: World) -> None:
-    """Trace of Kafka: three unreplicated records go, the new leader's come."""
-    await opened(world)
+async def former_leader_truncates_unreplicated_records(world: World) -> None:
+    """As recorded from Kafka, the new leader's record replaces three unreplicated records."""
+    await start_cluster(world)
     for value in (b"a", b"b"):
         await world.produce(1, value)
     world.loop.network.cut("b1", "b2", lose=True)
@@ -197,16 +197,16 @@ async def the_old_leader_cuts_what_only_it_had(world: World) -> None:
     await world.nodes[1].start()
     assert world.nodes[1].values() == [b"a", b"b", b"x", b"y", b"z"]
     await world.until(lambda: isr(world) == [1, 2, 3])
-    await settled(world)
+    await wait_until_caught_up(world)
     for node in world.nodes.values():
         assert node.values() == [b"a", b"b", b"c"]
         assert node.epochs() == [(0, 0), (1, 2)]
-    assert world.story == ["orders-0: 2 proposes [1, 2, 3]"]
+    assert world.controller_log == ["orders-0: 2 proposes [1, 2, 3]"]
 
 
-async def after_a_cut_the_high_watermark_is_told_again(world: World) -> None:
-    """The answer that says where to cut carries one, too, but nobody can use it yet."""
-    await opened(world)
+async def high_watermark_is_resent_after_truncation(world: World) -> None:
+    """The follower ignores the high watermark in the response that reports the divergence."""
+    await start_cluster(world)
     await world.produce(1, b"a")
     await world.produce(1, b"b")
     world.nodes[1].crash()
@@ -225,14 +225,14 @@ async def after_a_cut_the_high_watermark_is_told_again(world: World) -> None:
     assert old.values() == [b"a", b"b"]
 
 
-async def a_leader_cut_off_from_its_followers_commits_nothing(world: World) -> None:
-    await opened(world)
+async def isolated_leader_commits_nothing(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
     for other in ("b2", "b3"):
         world.loop.network.cut("b1", other, lose=True)
     lonely = asyncio.ensure_future(world.produce(1, b"lost", timeout_ms=3000))
     await asyncio.sleep(0.01)
-    # The others hear of an election, the old leader does not.
+    # The other brokers learn about the election, but the old leader does not.
     world.nodes[1].is_up = False
     world.change(isr=[2, 3], leader=2)
     world.nodes[1].is_up = True
@@ -242,15 +242,15 @@ async def a_leader_cut_off_from_its_followers_commits_nothing(world: World) -> N
     assert world.nodes[1].partition().high_watermark == 1
     for other in ("b2", "b3"):
         world.loop.network.heal("b1", other)
-    # Followers of the new epoch do not fetch from the old leader, and it learns of the new one.
+    # The followers no longer fetch from the old leader, which now learns about the new leader.
     world.nodes[1].apply(world.records[-1:])
     await world.until(lambda: isr(world) == [1, 2, 3])
-    await settled(world)
+    await wait_until_caught_up(world)
     assert [node.values() for node in world.nodes.values()] == [[b"a", b"b"]] * 3
 
 
-async def waiting_produces_hear_of_the_new_leader(world: World) -> None:
-    await opened(world)
+async def waiting_produce_fails_when_leadership_moves(world: World) -> None:
+    await start_cluster(world)
     world.loop.network.cut("b1", "b2")
     waiting = asyncio.ensure_future(world.produce(1, b"a"))
     await asyncio.sleep(0.1)
@@ -258,25 +258,25 @@ async def waiting_produces_hear_of_the_new_leader(world: World) -> None:
     assert await waiting == (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0)
 
 
-async def a_new_leader_tells_no_end_that_could_go_back(world: World) -> None:
-    await opened(world)
+async def new_leader_never_reports_a_lower_latest_offset(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a", b"b")
-    # The follower's high watermark lags, and nobody fetches from it any more.
+    # The follower's high watermark lags, and no replica is left to fetch from it.
     assert world.nodes[2].partition().high_watermark < 2
     world.nodes[1].crash()
     world.nodes[3].crash()
     world.change(isr=[2, 3], leader=2)
     await world.until(lambda: world.nodes[2].partition().is_leader)
-    assert (await fetched_end(world, 2))[0] == ErrorCode.OFFSET_NOT_AVAILABLE
+    assert (await list_offset(world, 2))[0] == ErrorCode.OFFSET_NOT_AVAILABLE
     answer = await fetch(world, 2, 2)
-    assert (answer.error_code, answer.records) == (0, b"")
+    assert (answer.error_code, answer.records) == (NONE, b"")
     await world.nodes[3].start()
     await world.until(lambda: world.nodes[2].partition().high_watermark == 2)
-    assert await fetched_end(world, 2) == (0, 2)
+    assert await list_offset(world, 2) == (NONE, 2)
 
 
-async def all_die_and_an_old_one_leads_uncleanly(world: World) -> None:
-    await opened(world)
+async def followers_truncate_after_an_unclean_election(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
     world.nodes[3].crash()
     world.change(isr=[1, 2])
@@ -290,14 +290,14 @@ async def all_die_and_an_old_one_leads_uncleanly(world: World) -> None:
     await world.nodes[1].start()
     await world.nodes[2].start()
     await world.until(lambda: isr(world) == [1, 2, 3])
-    await settled(world)
+    await wait_until_caught_up(world)
     for node in world.nodes.values():
         assert node.values() == [b"a", b"n"]
         assert node.partition().high_watermark <= 2
 
 
-async def a_follower_behind_the_log_start_begins_anew(world: World) -> None:
-    await opened(world)
+async def follower_behind_the_log_start_restarts_its_log(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
     world.nodes[3].crash()
     world.change(isr=[1, 2])
@@ -313,9 +313,9 @@ async def a_follower_behind_the_log_start_begins_anew(world: World) -> None:
     assert world.nodes[3].values() == [b"d"]
 
 
-async def what_compaction_left_out_is_no_damage(world: World) -> None:
-    """Offsets are missing at the leader, so they are at its followers, whatever crashes there."""
-    await opened(world)
+async def compaction_gaps_survive_follower_recovery(world: World) -> None:
+    """A follower copies the leader's offset gaps, and its crash recovery must accept them."""
+    await start_cluster(world)
     await world.produce(1, b"a")
     world.nodes[3].crash()
     world.change(isr=[1, 2])
@@ -333,14 +333,14 @@ async def what_compaction_left_out_is_no_damage(world: World) -> None:
 
 
 async def a_compacted_log_that_starts_within_a_batch_is_copied(world: World) -> None:
-    """The new log has to begin before the leader's start, and to leave offsets out, at once."""
-    await opened(world)
+    """The follower's log must both start before the leader's start offset and have gaps."""
+    await start_cluster(world)
     world.nodes[3].crash()
     world.change(isr=[1, 2])
     await world.produce(1, b"a", b"b", b"c")
     leader = world.nodes[1].partition()
     late = memoryview(bytearray(build_batch([(0, None, b"z", ())], base_offset=7, leader_epoch=0)))
-    leader.log.append_replicated(late, 0)  # type: ignore[attr-defined]  # a real log
+    leader.log.append_replicated(late, 0)  # type: ignore[attr-defined]
     leader.delete_records(1)
     await world.nodes[3].start()
     await world.until(lambda: isr(world) == [1, 2, 3])
@@ -348,8 +348,8 @@ async def a_compacted_log_that_starts_within_a_batch_is_copied(world: World) -> 
     assert world.nodes[3].partition().log.log_start_offset == 1
 
 
-async def the_log_start_goes_along(world: World) -> None:
-    await opened(world)
+async def followers_adopt_the_log_start_offset(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a", b"b", b"c")
     world.nodes[1].partition().delete_records(2)
     await world.until(
@@ -357,8 +357,8 @@ async def the_log_start_goes_along(world: World) -> None:
     )
 
 
-async def duplicates_are_known_to_the_next_leader(world: World) -> None:
-    await opened(world)
+async def new_leader_detects_duplicates(world: World) -> None:
+    await start_cluster(world)
     assert await world.produce(1, b"a", producer=(7, 0, 0)) == (NONE, 0)
     assert await world.produce(1, b"b", producer=(7, 0, 1)) == (NONE, 1)
     world.nodes[1].crash()
@@ -371,19 +371,19 @@ async def duplicates_are_known_to_the_next_leader(world: World) -> None:
     assert world.nodes[3].values() == [b"a", b"b", b"c"]
 
 
-# -- on disk, and near consumers ----------------------------------------------------------------
+# -- durability and fetching from followers -----------------------------------------------------
 
 
-async def flushed_means_on_every_disk(world: World) -> None:
-    """With `flush.messages=1`, what is acknowledged survives a loss of all power."""
+async def acknowledged_records_are_flushed_on_every_replica(world: World) -> None:
+    """With `flush.messages=1`, acknowledged records survive a power failure on all brokers."""
     for node in world.nodes.values():
         node.disk.flush_s = 0.02
         node.disk.loss = "lose"
-    await opened(world, flush_messages="1")
+    await start_cluster(world, flush_messages="1")
     for number in range(10):
         assert (await world.produce(1, b"v%d" % number))[0] == NONE
         if number == 0:
-            await asyncio.sleep(1)  # new logs are flushed in any case
+            await asyncio.sleep(1)  # Let the initial flush of the new logs finish.
     for node in world.nodes.values():
         node.crash(power=True)
     for node in world.nodes.values():
@@ -392,14 +392,14 @@ async def flushed_means_on_every_disk(world: World) -> None:
 
 
 async def consumers_may_read_from_followers(world: World) -> None:
-    await opened(world)
+    await start_cluster(world)
     await world.produce(1, b"a")
-    await settled(world)
+    await wait_until_caught_up(world)
     await world.until(lambda: world.nodes[2].partition().high_watermark == 1)
     answer = await fetch(world, 2, 0)
-    assert (answer.error_code, answer.high_watermark) == (0, 1)
+    assert (answer.error_code, answer.high_watermark) == (NONE, 1)
     assert b"a" in bytes(answer.records)
-    # One that waits at a follower is woken when the record is committed there.
+    # A consumer that waits on a follower is woken when the follower sees the commit.
     waiting = asyncio.ensure_future(fetch(world, 2, 1, max_wait_ms=20_000))
     await asyncio.sleep(0.1)
     await world.produce(1, b"b")
@@ -412,13 +412,13 @@ async def consumers_may_read_from_followers(world: World) -> None:
 
 async def consumers_are_sent_to_the_replica_in_their_rack(world: World) -> None:
     """Broker n is in rack rn."""
-    await opened(world)
+    await start_cluster(world)
     await world.produce(1, b"a")
-    await settled(world)
+    await wait_until_caught_up(world)
     told = {}
     for rack in ("r1", "r2", "r3", "elsewhere", ""):
         answer = await fetch(world, 1, 0, rack=rack)
-        assert answer.error_code == 0
+        assert answer.error_code == NONE
         told[rack] = (answer.preferred_read_replica, len(answer.records) > 0)
     nobody = (-1, True)
     assert told == {
@@ -428,34 +428,34 @@ async def consumers_are_sent_to_the_replica_in_their_rack(world: World) -> None:
         "elsewhere": nobody,
         "": nobody,
     }
-    # Also at the end, and at once; a follower sends nobody on.
+    # The redirect is immediate even at the log end, and a follower never redirects.
     assert (await fetch(world, 1, 1, rack="r3", max_wait_ms=20_000)).preferred_read_replica == 3
     assert (await fetch(world, 3, 0, rack="r2")).preferred_read_replica == -1
-    # Who is out of the ISR, or gone, is no choice.
+    # A follower that is outside the ISR or down is not selected.
     world.nodes[3].crash()
     world.change(isr=[1, 2])
     await world.until(lambda: len(world.nodes[1].partition().isr) == 2)
     assert (await fetch(world, 1, 0, rack="r3")).preferred_read_replica == -1
 
 
-STORIES = [
-    followers_have_what_is_acknowledged,
+SCENARIOS = [
+    followers_have_all_acknowledged_records,
     a_produce_waits_for_the_slowest_in_the_isr,
-    many_produces_wait_at_once,
-    followers_learn_of_data_at_once,
-    high_watermarks_never_pass_the_own_end,
-    the_old_leader_cuts_what_only_it_had,
-    after_a_cut_the_high_watermark_is_told_again,
-    a_leader_cut_off_from_its_followers_commits_nothing,
-    waiting_produces_hear_of_the_new_leader,
-    a_new_leader_tells_no_end_that_could_go_back,
-    all_die_and_an_old_one_leads_uncleanly,
-    a_follower_behind_the_log_start_begins_anew,
-    what_compaction_left_out_is_no_damage,
+    many_produces_wait_concurrently,
+    append_wakes_waiting_follower_fetches,
+    follower_high_watermark_never_exceeds_its_log_end,
+    former_leader_truncates_unreplicated_records,
+    high_watermark_is_resent_after_truncation,
+    isolated_leader_commits_nothing,
+    waiting_produce_fails_when_leadership_moves,
+    new_leader_never_reports_a_lower_latest_offset,
+    followers_truncate_after_an_unclean_election,
+    follower_behind_the_log_start_restarts_its_log,
+    compaction_gaps_survive_follower_recovery,
     a_compacted_log_that_starts_within_a_batch_is_copied,
-    the_log_start_goes_along,
-    duplicates_are_known_to_the_next_leader,
-    flushed_means_on_every_disk,
+    followers_adopt_the_log_start_offset,
+    new_leader_detects_duplicates,
+    acknowledged_records_are_flushed_on_every_replica,
     consumers_may_read_from_followers,
     consumers_are_sent_to_the_replica_in_their_rack,
 ]

@@ -1,9 +1,9 @@
-"""DeleteRecords is answered when every live replica has given up what it deletes."""
+"""Scenarios in which DeleteRecords waits until every live replica has deleted the records."""
 
 import asyncio
 
 from harness.replicated import TOPIC, World
-from scenarios.replication.replication_stories import NONE, opened
+from scenarios.replication.replication_scenarios import NONE, start_cluster
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
@@ -15,7 +15,7 @@ from minikafka.protocol.messages.delete_records import (
 
 
 async def delete(world: World, offset: int) -> tuple[ErrorCode, int, float]:
-    """Ask broker 1 for a deletion: its error, the low watermark, and how long it took."""
+    """Send DeleteRecords to broker 1. Return the error, the low watermark and the elapsed time."""
     wanted = DeleteRecordsPartition(partition_index=0, offset=offset)
     request = DeleteRecordsRequest(
         topics=[DeleteRecordsTopic(name=TOPIC, partitions=[wanted])], timeout_ms=20_000
@@ -26,21 +26,21 @@ async def delete(world: World, offset: int) -> tuple[ErrorCode, int, float]:
     return ErrorCode(found.error_code), found.low_watermark, world.loop.now - began
 
 
-async def a_deletion_waits_for_the_followers(world: World) -> None:
-    await opened(world)
+async def delete_records_waits_for_the_followers(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a", b"b", b"c")
     error, low_watermark, took_s = await delete(world, 2)
     assert (error, low_watermark) == (NONE, 2)
     assert all(node.partition().log.log_start_offset == 2 for node in world.nodes.values())
-    # Followers need not wait for the end of their fetch to hear of it.
+    # The followers learn the new start offset without waiting for their fetches to time out.
     assert took_s < 0.1
     world.nodes[3].machine.pause()
     assert (await delete(world, 3))[:2] == (ErrorCode.REQUEST_TIMED_OUT, 2)
     assert world.nodes[2].partition().log.log_start_offset == 3
 
 
-async def a_deletion_waits_for_the_living_only(world: World) -> None:
-    await opened(world)
+async def delete_records_waits_only_for_live_followers(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a", b"b", b"c")
     await delete(world, 1)
     world.nodes[3].machine.pause()
@@ -53,8 +53,8 @@ async def a_deletion_waits_for_the_living_only(world: World) -> None:
     assert took_s < 1.1
 
 
-async def a_deletion_ends_when_the_leader_has_gone(world: World) -> None:
-    await opened(world)
+async def delete_records_fails_when_leadership_moves(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a", b"b", b"c")
     await delete(world, 1)
     world.nodes[3].machine.pause()
@@ -66,8 +66,8 @@ async def a_deletion_ends_when_the_leader_has_gone(world: World) -> None:
     assert took_s < 1.1
 
 
-STORIES = [
-    a_deletion_waits_for_the_followers,
-    a_deletion_waits_for_the_living_only,
-    a_deletion_ends_when_the_leader_has_gone,
+SCENARIOS = [
+    delete_records_waits_for_the_followers,
+    delete_records_waits_only_for_live_followers,
+    delete_records_fails_when_leadership_moves,
 ]

@@ -1,4 +1,4 @@
-"""Where a read ends, and that a read of recent batches finds what a read finds."""
+"""Tests where a log read ends, and that `read_recent` agrees with `read`."""
 
 from itertools import accumulate
 from pathlib import Path
@@ -11,7 +11,7 @@ from minikafka.server.log.partition_log import PartitionLog
 
 
 def log_of(directory: Path, sizes: list[int]) -> tuple[PartitionLog, list[int]]:
-    """A log of batches with two records of such sizes, and where the batches end."""
+    """Create a log with one two-record batch per size. Return it and the batches' end positions."""
     log = open_log(directory, segment_bytes=1 << 18)
     made = [batch(2, size=size // 2, timestamp=NOW_MS) for size in sizes]
     for one in made:
@@ -28,7 +28,7 @@ def read(log: PartitionLog, offset: int, limit: int, bound: int, min_bytes: int)
     return data
 
 
-def test_a_large_batch_that_is_cut_is_left_out(tmp_path: Path) -> None:
+def test_partial_large_batch_is_omitted_from_a_read(tmp_path: Path) -> None:
     log, ends = log_of(tmp_path / "t-0", [16_000] * 8)
     for first in range(3):
         start = ends[first - 1] if first else 0
@@ -36,15 +36,15 @@ def test_a_large_batch_that_is_cut_is_left_out(tmp_path: Path) -> None:
         assert len(data) == ends[first + 3] - start
 
 
-def test_what_is_asked_for_at_least_is_not_left_out(tmp_path: Path) -> None:
+def test_partial_batch_is_kept_to_satisfy_min_bytes(tmp_path: Path) -> None:
     log, ends = log_of(tmp_path / "t-0", [16_000] * 8)
     assert len(read(log, 2, 1 << 16, 16, 1 << 16)) == 1 << 16
     assert len(read(log, 2, 1 << 16, 16, ends[3])) == ends[4] - ends[0]
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_recent_read_finds_what_a_read_finds(tmp_path: Path, seed: int) -> None:
-    """While the log grows, rolls, and loses its end and its start."""
+def test_read_recent_returns_the_same_data_as_read(tmp_path: Path, seed: int) -> None:
+    """The two reads must agree while the log grows, rolls, and is truncated at both ends."""
     random = Random(seed)
     log, _ = log_of(tmp_path / "t-0", [100])
     found_count = 0
@@ -73,7 +73,7 @@ def test_a_recent_batch_that_is_damaged_on_disk_is_not_served(tmp_path: Path) ->
     assert log.reader.read_recent(14, 16, 1 << 16) is None
 
 
-def test_an_index_that_leads_elsewhere_is_not_believed(tmp_path: Path) -> None:
+def test_wrong_index_entry_is_not_trusted(tmp_path: Path) -> None:
     log, _ = log_of(tmp_path / "t-0", [16_000] * 8)
     log.close()
     path = tmp_path / "t-0" / "00000000000000000000.index"

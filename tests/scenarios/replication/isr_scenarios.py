@@ -1,55 +1,61 @@
-"""Who is in sync: lag, joining and leaving, proposals to the controller and their fate."""
+"""Scenarios for ISR maintenance: lag, joining, leaving, and the controller's decisions."""
 
 import asyncio
 
 from harness.replicated import TOPIC, World
-from scenarios.replication.replication_stories import NONE, fetch, isr, opened, settled
+from scenarios.replication.replication_scenarios import (
+    NONE,
+    fetch,
+    isr,
+    start_cluster,
+    wait_until_caught_up,
+)
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 
 
-async def who_lags_leaves_and_comes_back(world: World) -> None:
-    """`replica.lag.time.max.ms` is 3000 here, as in Kafka's trace."""
-    await opened(world)
+async def lagging_follower_leaves_and_rejoins_the_isr(world: World) -> None:
+    """`replica.lag.time.max.ms` is 3000 here, as in the trace recorded from Kafka."""
+    await start_cluster(world)
     await world.produce(1, b"a")
     await asyncio.sleep(2)
     world.nodes[3].machine.pause()
     stopped = world.loop.now
     assert await world.produce(1, b"b") == (NONE, 1)
-    # Its fetch was parked when the record came: it lags from then on.
+    # The follower's fetch was waiting when the record arrived, so it lags from that moment.
     assert 2.4 <= world.loop.now - stopped <= 4.6
-    assert world.story == ["orders-0: 1 proposes [1, 2]"]
+    assert world.controller_log == ["orders-0: 1 proposes [1, 2]"]
     await world.until(lambda: isr(world) == [1, 2])
     assert await world.produce(1, b"c") == (NONE, 2)
     world.nodes[3].machine.resume()
     assert await world.until(lambda: isr(world) == [1, 2, 3]) < 1
     assert world.nodes[3].values() == [b"a", b"b", b"c"]
-    assert world.story == ["orders-0: 1 proposes [1, 2]", "orders-0: 1 proposes [1, 2, 3]"]
+    assert world.controller_log == ["orders-0: 1 proposes [1, 2]", "orders-0: 1 proposes [1, 2, 3]"]
 
 
-async def who_has_everything_never_lags(world: World) -> None:
-    await opened(world)
+async def idle_follower_with_all_records_stays_in_the_isr(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
-    await settled(world)
+    await wait_until_caught_up(world)
     world.nodes[3].machine.pause()
     await asyncio.sleep(40)
     assert isr(world) == [1, 2, 3]
-    assert world.story == []
+    assert world.controller_log == []
 
 
-async def a_busy_follower_that_is_always_a_little_behind_stays(world: World) -> None:
-    await opened(world)
+async def slightly_lagging_follower_stays_in_the_isr(world: World) -> None:
+    await start_cluster(world)
     world.loop.network.link("b3", "b1").latency_s = 0.2
     until = world.loop.now + 12
     while world.loop.now < until:
         assert (await world.produce(1, b"x", acks=1))[0] == NONE
         await asyncio.sleep(0.05)
     assert isr(world) == [1, 2, 3]
-    assert world.story == []
+    assert world.controller_log == []
 
 
-async def below_the_minimum_nothing_is_written(world: World) -> None:
-    await opened(world, min_insync_replicas="2")
+async def nothing_is_committed_below_min_isr(world: World) -> None:
+    await start_cluster(world, min_insync_replicas="2")
     for node_id in (2, 3):
         world.nodes[node_id].crash()
         world.fence(node_id)
@@ -64,22 +70,22 @@ async def below_the_minimum_nothing_is_written(world: World) -> None:
     assert world.nodes[2].values() == [b"b", b"c"]
 
 
-async def the_fenced_do_not_join(world: World) -> None:
-    await opened(world)
+async def fenced_broker_does_not_join_the_isr(world: World) -> None:
+    await start_cluster(world)
     world.nodes[3].crash()
     world.change(isr=[1, 2])
     await world.nodes[3].start(fenced=True)
-    await settled(world)
+    await wait_until_caught_up(world)
     await asyncio.sleep(5)
     assert isr(world) == [1, 2]
-    assert world.story == []
+    assert world.controller_log == []
     world.fence(3, fenced=False)
-    # Its fetches bring nothing new, so the metadata must be what makes the leader look again.
+    # The follower's fetches do not change, so only the metadata update can trigger the expansion.
     assert await world.until(lambda: isr(world) == [1, 2, 3]) < 0.2
 
 
-async def proposals_are_repeated_until_they_are_answered(world: World) -> None:
-    await opened(world)
+async def isr_change_is_retried_until_it_is_decided(world: World) -> None:
+    await start_cluster(world)
     world.nodes[3].crash()
     world.change(isr=[1, 2])
     world.refusals = [
@@ -89,7 +95,7 @@ async def proposals_are_repeated_until_they_are_answered(world: World) -> None:
     ]
     await world.nodes[3].start()
     await world.until(lambda: isr(world) == [1, 2, 3])
-    assert [line.partition(": ")[2] for line in world.story] == [
+    assert [line.partition(": ")[2] for line in world.controller_log] == [
         str(KafkaError(ErrorCode.NOT_CONTROLLER)),
         str(KafkaError(ErrorCode.REQUEST_TIMED_OUT)),
         "1 proposes [1, 2, 3]: UNKNOWN_SERVER_ERROR",
@@ -97,9 +103,9 @@ async def proposals_are_repeated_until_they_are_answered(world: World) -> None:
     ]
 
 
-async def what_is_proposed_counts_until_it_is_decided(world: World) -> None:
-    """A follower on its way into the ISR may be the next leader before its leader knows."""
-    await opened(world)
+async def follower_proposed_for_the_isr_holds_back_commits(world: World) -> None:
+    """A follower that is joining the ISR may be elected before the leader learns that it joined."""
+    await start_cluster(world)
     world.nodes[3].crash()
     world.change(isr=[1, 2])
     await world.produce(1, b"a")
@@ -117,8 +123,8 @@ async def what_is_proposed_counts_until_it_is_decided(world: World) -> None:
     assert (await waiting)[0] == NONE
 
 
-async def who_is_proposed_to_leave_counts_until_it_is_decided(world: World) -> None:
-    await opened(world)
+async def follower_proposed_for_removal_still_holds_back_commits(world: World) -> None:
+    await start_cluster(world)
     world.controller_delay_s = 5.0
     world.nodes[3].machine.pause()
     waiting = asyncio.ensure_future(world.produce(1, b"a"))
@@ -131,8 +137,8 @@ async def who_is_proposed_to_leave_counts_until_it_is_decided(world: World) -> N
     assert isr(world) == [1, 2]
 
 
-async def a_removed_replica_counts_no_more(world: World) -> None:
-    await opened(world)
+async def removed_replica_no_longer_holds_back_commits(world: World) -> None:
+    await start_cluster(world)
     world.nodes[3].machine.pause()
     waiting = asyncio.ensure_future(world.produce(1, b"a"))
     await asyncio.sleep(0.1)
@@ -143,13 +149,13 @@ async def a_removed_replica_counts_no_more(world: World) -> None:
     world.nodes[3].machine.resume()
     await asyncio.sleep(1)
     assert world.nodes[3].replicas.log_manager.directory_of(TOPIC, 0) is None
-    # One that was a replica does not fetch as one any more.
+    # A removed replica can no longer fetch as a follower.
     answer = await fetch(world, 1, 0, replica={"replica_id": 3, "replica_epoch": -1})
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 async def a_reassigned_replica_catches_up_and_leads(world: World) -> None:
-    await opened(world, 1, 2)
+    await start_cluster(world, 1, 2)
     for number in range(5):
         await world.produce(1, b"v%d" % number)
     world.change(replicas=[3, 2, 1], adding_replicas=[3], removing_replicas=[1])
@@ -161,8 +167,8 @@ async def a_reassigned_replica_catches_up_and_leads(world: World) -> None:
     assert world.nodes[1].replicas.log_manager.directory_of(TOPIC, 0) is None
 
 
-async def an_old_incarnation_is_not_counted(world: World) -> None:
-    await opened(world)
+async def fetch_with_stale_broker_epoch_is_rejected(world: World) -> None:
+    await start_cluster(world)
     await world.produce(1, b"a")
     old = world.nodes[3].broker_epoch
     world.nodes[3].crash()
@@ -173,9 +179,9 @@ async def an_old_incarnation_is_not_counted(world: World) -> None:
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-async def a_fetch_that_came_before_its_topic_is_counted(world: World) -> None:
-    """The leader hears of a topic while its followers' fetches, which name it, are parked."""
-    await opened(world)
+async def fetch_that_precedes_the_topic_metadata_is_counted(world: World) -> None:
+    """The leader learns about a topic while its followers' fetches for that topic are waiting."""
+    await start_cluster(world)
     world.nodes[1].metadata_delay_s = 0.6
     topics = [f"late-{number}" for number in range(5)]
     for topic in topics:
@@ -185,20 +191,20 @@ async def a_fetch_that_came_before_its_topic_is_counted(world: World) -> None:
     for topic in topics:
         followers = world.nodes[1].partition(topic=topic).followers.values()
         assert [follower.log_end_offset for follower in followers] == [0, 0]
-    assert world.story == []
+    assert world.controller_log == []
 
 
-STORIES = [
-    who_lags_leaves_and_comes_back,
-    who_has_everything_never_lags,
-    a_busy_follower_that_is_always_a_little_behind_stays,
-    below_the_minimum_nothing_is_written,
-    the_fenced_do_not_join,
-    proposals_are_repeated_until_they_are_answered,
-    what_is_proposed_counts_until_it_is_decided,
-    who_is_proposed_to_leave_counts_until_it_is_decided,
-    a_removed_replica_counts_no_more,
+SCENARIOS = [
+    lagging_follower_leaves_and_rejoins_the_isr,
+    idle_follower_with_all_records_stays_in_the_isr,
+    slightly_lagging_follower_stays_in_the_isr,
+    nothing_is_committed_below_min_isr,
+    fenced_broker_does_not_join_the_isr,
+    isr_change_is_retried_until_it_is_decided,
+    follower_proposed_for_the_isr_holds_back_commits,
+    follower_proposed_for_removal_still_holds_back_commits,
+    removed_replica_no_longer_holds_back_commits,
     a_reassigned_replica_catches_up_and_leads,
-    an_old_incarnation_is_not_counted,
-    a_fetch_that_came_before_its_topic_is_counted,
+    fetch_with_stale_broker_epoch_is_rejected,
+    fetch_that_precedes_the_topic_metadata_is_counted,
 ]
