@@ -145,4 +145,4 @@ class SaslGate:
     def _refuse(self, exchange: Exchange, frame: bytes | None) -> None:
         if frame is not None:
             exchange.answer([frame])
-        self._connection.close("authentication failed", logging.DEBUG)
+        self._connection.close("the credentials were rejected", logging.DEBUG)
