@@ -1,13 +1,14 @@
-"""Records as JSON objects: what `consume --json` writes, `produce --json` reads them back.
+"""The JSON format for records that `consume --json` writes and `produce --json` reads.
 
     {"topic": "orders", "partition": 0, "offset": 5, "timestamp": 1760000000000,
      "key": "k", "value": "text", "headers": [["trace", "1"], ["raw", {"base64": "/w=="}]]}
 
-A key, value or header value is a string when it is UTF-8 and null when it is null; other bytes are
-`{"base64": "…"}`. A header's value is never left out, names may repeat.
+A key, value or header value is written as a string if it is valid UTF-8, as null if it is null, and
+as `{"base64": "…"}` otherwise. Every header has a value, and header names may repeat.
 
-What `kcat -J` prints is read too. It has `payload` and `ts`, its headers in one flat list, and in
-its strings the bytes as they are, UTF-8 or not.
+The parser also accepts the output of `kcat -J`. That format uses the fields `payload` and `ts`,
+puts all header names and values in one flat list, and writes raw bytes into strings even if they
+are not valid UTF-8.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ Json = dict[str, Any]
 
 
 class Line(NamedTuple):
-    """A record to be produced; None for what the line does not say."""
+    """A record parsed from one input line. Fields that the line does not specify are None."""
 
     value: bytes | None
     key: bytes | None = None
@@ -30,11 +31,11 @@ class Line(NamedTuple):
     timestamp_ms: int | None = None
     topic: str | None = None
     is_copy: bool = False
-    """Whether topic and partition only say where the record was read."""
+    """Whether `topic` and `partition` describe the record's origin rather than its destination."""
 
 
 def bytes_json(data: bytes | None) -> Any:
-    """A string, null, or {"base64": …}."""
+    """Convert bytes to a JSON value: a string for UTF-8, null for None, or else {"base64": …}."""
     if data is None:
         return None
     try:
@@ -44,7 +45,7 @@ def bytes_json(data: bytes | None) -> Any:
 
 
 def bytes_fields(name: str, data: bytes | None) -> Json:
-    """One field of an object."""
+    """Return a JSON object with the single field `name`, whose value is the encoded `data`."""
     return {name: bytes_json(data)}
 
 
@@ -57,7 +58,7 @@ def record_json(
     value: bytes | None,
     headers: tuple[tuple[str, bytes | None], ...],
 ) -> str:
-    """One record as one line of JSON, without the newline."""
+    """Format a record as one line of JSON, without a trailing newline."""
     return json.dumps(
         {
             "topic": topic,
@@ -73,12 +74,12 @@ def record_json(
 
 
 def parse_record(text: bytes) -> Line:
-    """A line of `produce --json`. ValueError with what is wrong."""
+    """Parse one input line of `produce --json`. Raises `ValueError` if the line is invalid."""
     if b"\0" in text:
-        raise ValueError("holds a NUL: JSON is read as UTF-8, not as UTF-16")
+        raise ValueError("the line contains a NUL byte; JSON input must be UTF-8, not UTF-16")
     found = json.loads(text.decode("utf-8-sig", "surrogateescape"))
     if not isinstance(found, dict):
-        raise ValueError("not a JSON object")
+        raise ValueError("the line is not a JSON object")
     if "payload" in found:
         return _kcat_record(found)
     return _record(found)
@@ -90,14 +91,14 @@ def _kcat_record(found: Json) -> Line:
         return bytes_json(value.encode("utf-8", "surrogateescape")) if is_text else value
 
     if "value" in found:
-        raise ValueError("has both a value and a payload")
+        raise ValueError("a record cannot have both 'value' and 'payload'")
     headers = found.pop("headers", None) or []
     if isinstance(headers, dict):  # name: values
         pairs = [(name, v) for name, values in headers.items() for v in _listed(values)]
     elif isinstance(headers, list) and len(headers) % 2 == 0:
         pairs = list(zip(headers[::2], headers[1::2], strict=True))
     else:
-        raise ValueError("headers are names and values in turn")
+        raise ValueError("headers must be a list of alternating names and values")
     ours = {
         "value": raw(found.pop("payload")),
         "key": raw(found.pop("key", None)),
@@ -139,18 +140,20 @@ def _bytes_of(name: str, value: Any) -> bytes | None:
         try:
             return value.encode()
         except UnicodeEncodeError:
-            raise ValueError(f'{name} is not UTF-8: give such bytes as {{"base64": "…"}}') from None
+            raise ValueError(
+                f'{name} is not UTF-8; write binary data as {{"base64": "…"}}'
+            ) from None
     if isinstance(value, dict) and value.keys() == {"base64"} and isinstance(value["base64"], str):
         try:
             return b64decode(value["base64"], validate=True)
         except Base64Error as error:
             raise ValueError(f"{name}: {error}") from error
-    raise ValueError(f'{name} is neither a string nor null nor {{"base64": "…"}}')
+    raise ValueError(f'{name} must be a string, null or {{"base64": "…"}}')
 
 
 def _header(pair: Any) -> tuple[str, bytes | None]:
     if not isinstance(pair, list | tuple) or len(pair) != 2 or not isinstance(pair[0], str):
-        raise ValueError("headers are pairs of name and value")
+        raise ValueError("each header must be a [name, value] pair")
     _bytes_of("a header's name", pair[0])
     return pair[0], _bytes_of(f"header {pair[0]}", pair[1])
 
@@ -158,10 +161,10 @@ def _header(pair: Any) -> tuple[str, bytes | None]:
 def _number(name: str, value: Any) -> int | None:
     if value is None or (isinstance(value, int) and not isinstance(value, bool)):
         return value
-    raise ValueError(f"{name} is no whole number")
+    raise ValueError(f"{name} must be an integer")
 
 
 def _text(name: str, value: Any) -> str | None:
     if value is None or isinstance(value, str):
         return value
-    raise ValueError(f"{name} is no string")
+    raise ValueError(f"{name} must be a string")

@@ -1,7 +1,8 @@
-"""A rare HTTP request, such as one to an identity provider, made beside the event loop.
+"""A minimal HTTP client for occasional requests, such as those to an identity provider.
 
-Each has a thread of its own that nobody has to wait for: a server that hangs holds up neither the
-node nor its stop. Only the address that is given is asked: no proxy, no redirection.
+Each request runs in its own daemon thread, so an unresponsive server blocks neither the event loop
+nor the node's shutdown. The client connects only to the given address. It does not use proxies or
+follow redirects.
 """
 
 import asyncio
@@ -19,7 +20,7 @@ _BODY_MAX_BYTES: Final = 1 << 20
 
 
 class HttpRequest(NamedTuple):
-    """A GET, or with a `body` a POST. `tls` is for https."""
+    """An HTTP request: a POST if it has a `body`, otherwise a GET. `tls` is used for https URLs."""
 
     url: str
     headers: Mapping[str, str]
@@ -28,19 +29,24 @@ class HttpRequest(NamedTuple):
     timeout_s: float = 20.0
 
     def __repr__(self) -> str:
-        return "HttpRequest(...)"  # its headers may hold a secret
+        return "HttpRequest(...)"  # The headers may contain secrets.
 
 
 async def send(request: HttpRequest) -> tuple[int, bytes]:
-    """Status and body of the response. Raises OSError, within the request's timeout."""
+    """Send a request and return the status code and body of the response.
+
+    Raises `OSError` if the request fails or exceeds its timeout.
+    """
     outcome: Future[tuple[int, bytes]] = Future()
-    outcome.set_running_or_notify_cancel()  # cancelling the caller then leaves it to the thread
+    # Mark the future as running, so that it is not cancelled with the caller while the thread uses
+    # it.
+    outcome.set_running_or_notify_cancel()
     threading.Thread(target=_run, args=(request, outcome), name="http", daemon=True).start()
     try:
         async with asyncio.timeout(request.timeout_s):
             return await asyncio.wrap_future(outcome)
     except TimeoutError:
-        raise TimeoutError(f"no answer in {request.timeout_s:g} s") from None
+        raise TimeoutError(f"no HTTP response within {request.timeout_s:g} s") from None
 
 
 def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
@@ -49,7 +55,7 @@ def _run(request: HttpRequest, outcome: Future[tuple[int, bytes]]) -> None:
     except OSError as error:
         outcome.set_exception(error)
     except (HTTPException, ValueError) as error:
-        outcome.set_exception(OSError(f"no HTTP exchange ({type(error).__name__})"))
+        outcome.set_exception(OSError(f"the HTTP request failed ({type(error).__name__})"))
 
 
 def _exchange(request: HttpRequest) -> tuple[int, bytes]:
@@ -70,5 +76,5 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
             while piece := response.read1(_BODY_MAX_BYTES):
                 body += piece
                 if len(body) > _BODY_MAX_BYTES or time.monotonic() > deadline:
-                    raise OSError("an answer that does not end")
+                    raise OSError("the HTTP response is too large or takes too long")
             return response.status, body

@@ -1,6 +1,7 @@
-"""Keeps the connections of a server within their share of the process's descriptors (ADR 42).
+"""Keeps a server's connections within their budget of file descriptors (ADR 42).
 
-When it is used up, a new connection takes the place of an idle one, or waits for one to go.
+When the budget is used up, a new connection replaces an idle one or waits until a connection
+closes.
 """
 
 from __future__ import annotations
@@ -17,17 +18,20 @@ from minikafka.server.network.connection_quotas import ConnectionQuotas
 
 logger = logging.getLogger("minikafka.network.descriptor_quota")
 
-_LOOK_EVERY_S: Final = 0.5
+_SCAN_INTERVAL_S: Final = 0.5
 _SILENT_S: Final = 0.5
-"""A connection that has never been answered may go after this time, ..."""
+"""The idle time after which a connection that never received a response may be evicted."""
 _IDLE_S: Final = 10.0
-"""... any other after this: longer than between two heartbeats."""
+"""The idle time after which any connection may be evicted. It exceeds the heartbeat interval."""
 _WARN_EVERY_S: Final = 60.0
 
 
 class DescriptorQuota:
-    """`count_sockets` also counts those that wait to be let in. `is_beside_broker`: the server is
-    that of a controller whose process has clients, too."""
+    """Decides whether a descriptor is available for a new connection, and evicts idle connections.
+
+    `count_sockets` must include the connections that wait for admission. `is_beside_broker` is true
+    for the server of a controller that shares its process with a broker.
+    """
 
     def __init__(
         self,
@@ -41,51 +45,54 @@ class DescriptorQuota:
         self._quotas = quotas
         self._count_sockets = count_sockets
         self._loop = asyncio.get_running_loop()
-        self._idle: list[Connection] = []  # the next to go is the last
-        self._next_look_s = self._next_warning_s = 0.0
+        self._idle: list[Connection] = []  # The last entry is evicted first.
+        self._next_scan_s = self._next_warning_s = 0.0
 
-    def has_room(self, listener: str) -> bool:
-        """Whether this listener may accept one more now."""
+    def has_capacity(self, listener: str) -> bool:
+        """Return whether the descriptor budget allows this listener to accept a connection."""
         shares = descriptor_shares()
         allowed = shares.to_controller if self.is_beside_broker else shares.clients
         if self._quotas.is_protected(listener):
             allowed += shares.between_brokers
         return self._count_sockets() + len(self.arriving) < allowed
 
-    def make_room(self) -> bool:
-        """Close the connection that is missed least; False if all are in use."""
+    def evict_idle_connection(self) -> bool:
+        """Close the least important idle connection. Return False if no connection is idle."""
         now = self._loop.time()
-        if now >= self._next_look_s:
-            self._next_look_s = now + _LOOK_EVERY_S
+        if now >= self._next_scan_s:
+            self._next_scan_s = now + _SCAN_INTERVAL_S
             self._find_idle(now)
         while self._idle:
             connection = self._idle.pop()
-            if not connection.closed and _may_go(connection, now):
-                connection.abort("idle, and another one needs its file descriptor")
+            if not connection.closed and _is_evictable(connection, now):
+                connection.abort(
+                    "the connection is idle and a new connection needs its file descriptor"
+                )
                 return True
         return False
 
     def _find_idle(self, now: float) -> None:
         open_ones = [each for each in self._connections if not each.closed]
-        self._idle = [each for each in open_ones if _may_go(each, now)]
+        self._idle = [each for each in open_ones if _is_evictable(each, now)]
         self._idle.sort(key=lambda each: (each.was_answered, each.quiet_since), reverse=True)
         if now >= self._next_warning_s and open_ones:
             self._next_warning_s = now + _WARN_EVERY_S
             logger.warning(
-                "%d connections are all that the limit of %d open files leaves room for: idle ones "
-                "are closed and new ones wait; raise it (ulimit -n, LimitNOFILE=). "
-                "Most are from %s",
+                "%d connections is the most that the limit of %d open files allows: idle "
+                "connections "
+                "are closed and new ones must wait. Raise the limit (ulimit -n, LimitNOFILE=). "
+                "Most connections are from %s",
                 self._count_sockets() + len(self.arriving),
                 descriptor_shares().limit,
                 max(self._quotas.by_ip, key=self._quotas.by_ip.__getitem__),
             )
 
 
-def _may_go(connection: Connection, now: float) -> bool:
+def _is_evictable(connection: Connection, now: float) -> bool:
     if connection.was_active() or connection.busy:
         connection.quiet_since = now
     return now - connection.quiet_since >= (_IDLE_S if connection.was_answered else _SILENT_S)
 
 
 def _arrival_failed(name: str, error: BaseException) -> None:
-    logger.warning("a connection was lost as it was accepted: %r", error)
+    logger.warning("a connection was lost while it was being accepted: %r", error)

@@ -1,23 +1,40 @@
-"""What waits in the purgatory: a request, or what stands for several."""
+"""The interfaces of the requests that wait in the purgatory, and of partition watchers."""
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Any, Protocol
 
 from minikafka.protocol.errors import KafkaError
 
 
 class DelayedOperation(Protocol):
-    """Something that is completed by a change of a partition, or by its deadline."""
+    """An operation that completes when a partition changes or when its timeout expires."""
 
     def try_complete(self) -> None:
-        """Something changed: answer, or go on waiting."""
+        """Complete the operation if its condition is now met, and otherwise keep waiting."""
         ...
 
     def expire(self) -> None:
-        """The deadline has come: answer with what there is."""
+        """Complete the operation with the results so far, because its timeout has expired."""
         ...
 
     def fail(self, error: KafkaError) -> None:
-        """One of the above has raised: answer that."""
+        """Complete the operation with `error`, after an exception in `try_complete` or `expire`."""
+        ...
+
+
+class Watcher(Protocol):
+    """A subscriber to the changes of partitions, such as a fetch session."""
+
+    @property
+    def waiting(self) -> DelayedOperation | None:
+        """The operation that the purgatory retries after a change, if there is one."""
+        ...
+
+    def changed(self, entry: Any, /) -> None:
+        """Record that a partition has changed.
+
+        `entry` is the value that the watcher registered for that partition. Its type differs from
+        watcher to watcher, and the purgatory passes it back unchanged.
+        """
         ...
