@@ -1,4 +1,4 @@
-"""`python -m minikafka` is the command `minikafka`."""
+"""Lets `python -m minikafka` run the `minikafka` command."""
 
 import sys
 

@@ -1,14 +1,14 @@
-"""Where the commands `minikafka` and `minikafka-broker` begin.
+"""Entry points of the `minikafka` and `minikafka-broker` commands.
 
-Nearly all of their first moments are imports, and Ctrl-C may come then, too: it ends them without a
-traceback. Hence the imports within the functions.
+Most of the startup time is spent on imports. The imports are inside the functions so that Ctrl-C
+during startup exits without a traceback.
 """
 
 INTERRUPTED = 130
 
 
 def minikafka() -> int:
-    """All tools, the broker among them."""
+    """Run the `minikafka` command and return its exit status."""
     try:
         from minikafka.cli.main import main
 
@@ -18,7 +18,7 @@ def minikafka() -> int:
 
 
 def minikafka_broker() -> int:
-    """The broker alone."""
+    """Run the `minikafka-broker` command and return its exit status."""
     try:
         from minikafka.server.node.main import main
 

@@ -1,7 +1,7 @@
-"""What to tell somebody who lacks the packages of an optional extra.
+"""Builds the installation hint that is shown when the packages of an optional extra are missing.
 
-minikafka is on no package index, so asking one for `minikafka[...]` finds nothing or a stranger's
-package. The packages themselves can be installed wherever minikafka came from.
+minikafka is not on a package index, so installing `minikafka[...]` would fail or fetch an unrelated
+package. The hint therefore names the required packages directly.
 """
 
 from typing import Final
@@ -26,10 +26,10 @@ REQUIREMENTS: Final = {
         "py-spy>=0.4; platform_system == 'Linux'",
     ),
 }
-"""As in pyproject.toml; a test compares them."""
+"""The requirements of each extra. A test checks that they match pyproject.toml."""
 
 
 def install_hint(extra: str) -> str:
-    """The extra's name and the command that installs it, to follow "... needs"."""
+    """Return the name of an extra and the command that installs it, to follow the word "needs"."""
     quoted = " ".join(f'"{requirement}"' for requirement in REQUIREMENTS[extra])
     return f"the extra minikafka[{extra}]: pip install {quoted}"

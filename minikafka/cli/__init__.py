@@ -1,5 +1,5 @@
-"""The `minikafka` command: tools for people at a terminal.
+"""The `minikafka` command-line tool.
 
-`main` finds the command in `commands`. What several commands share is in `connecting`, `terminal`
-and `notation`.
+The `main` module selects a subcommand from the `commands` package. Code that several subcommands
+share is in the `connecting`, `terminal` and `notation` packages.
 """

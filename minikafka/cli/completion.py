@@ -1,6 +1,7 @@
-"""`minikafka completion SHELL`: a few lines for the shell, which then asks us at each Tab.
+"""Implements `minikafka completion SHELL`, which prints a tab completion script.
 
-So what is offered comes from the commands' own parsers, and never is of another version.
+The script calls `minikafka` each time the user presses Tab. The candidates come from the commands'
+argument parsers, so they always match the installed version.
 """
 
 from __future__ import annotations
@@ -17,9 +18,10 @@ from minikafka.cli.habits import connection_word_count
 from minikafka.server.node.command_line import HELP as BROKER_HELP
 
 Offers = Mapping[str, str]
-"""Words, and what each means."""
+"""Completion candidates, each with a short description."""
 
-# Each passes the line up to the cursor, reads `word<TAB>meaning` lines, and else offers files.
+# Each script passes the command line up to the cursor and reads back `word<TAB>description` lines.
+# If there are none, the shell completes file names.
 _SCRIPTS: Final = {
     "bash": """\
 _minikafka() {
@@ -65,7 +67,10 @@ Prints what makes Tab complete commands, actions and options. In the shell's sta
 def complete(
     words: Sequence[str], usage: str, parser_of: Callable[[str], ArgumentParser | None]
 ) -> int:
-    """Print a shell's script, or what may follow `--line TEXT`; `usage` lists the commands."""
+    """Print the completion script for a shell, or the candidates for `--line TEXT`.
+
+    `usage` is the top-level help text, from which the command names are taken.
+    """
     match words:
         case ["--line", line]:
             *before, last = _split(line)
@@ -83,10 +88,13 @@ def complete(
 
 
 def _split(line: str) -> list[str]:
-    """The words behind the program's name; the last is the one being typed, and may be empty."""
+    """Split a command line into the words after the program name.
+
+    The last word is the one being typed, and may be empty.
+    """
     try:
         words = shlex.split(f"{line}\0")
-    except ValueError:  # within quotes
+    except ValueError:  # The cursor is inside an unclosed quote.
         words = f"{line}\0".split()
     return [word.removesuffix("\0") for word in words[1:]] or [""]
 
@@ -107,19 +115,20 @@ def _offers(
 
 
 def _listed(text: str, word: str) -> Offers:
-    """From the indented lines of a help text that was written by hand."""
+    """Extract completion candidates from the indented lines of a hand-written help text."""
     return dict(re.findall(rf"^  ({word})(?:.*?  +(.*))?", text, re.MULTILINE))
 
 
 def _following(parser: ArgumentParser, words: list[str], last: str) -> Offers:
-    """What may follow these words: an option, its value, an action, or one of some choices."""
+    """Return the options, option values, actions or choices that may follow `words`."""
     options = {name: each for each in parser._actions for name in each.option_strings}
     positionals = [each for each in parser._actions if not each.option_strings]
     while words:
         word, *words = words
         if word.startswith("-"):
             option = options.get(word)
-            if option is None and connection_word_count([word]) == 2:  # before the action
+            # This is a connection option that precedes the action.
+            if option is None and connection_word_count([word]) == 2:
                 words = words[1:]
             elif option is not None and option.nargs != 0:
                 if not words:

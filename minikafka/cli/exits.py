@@ -1,4 +1,4 @@
-"""Exit codes of the tools, and the error that ends one of them with a line on stderr."""
+"""Exit statuses of the commands, and exceptions that stop a command with a message on stderr."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ INTERRUPTED: Final = 130
 
 
 class ToolError(Exception):
-    """What went wrong, in one line; the tool ends with `exit_code`."""
+    """An error that makes a command print a one-line message and exit with `exit_code`."""
 
     def __init__(self, text: str, exit_code: int = FAILED) -> None:
         super().__init__(text)
@@ -19,7 +19,9 @@ class ToolError(Exception):
 
 
 class IncompleteError(ToolError):
-    """The tool has shown what it has; each of the `lines` names something that is missing."""
+    """Raised after a command printed partial results. Each of `lines` describes missing
+    information.
+    """
 
     def __init__(self, lines: list[str]) -> None:
         super().__init__("; ".join(lines))
@@ -27,7 +29,7 @@ class IncompleteError(ToolError):
 
 
 class UsageError(ToolError):
-    """The words on the command line do not fit together."""
+    """Raised when the command-line arguments are invalid or contradict each other."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text, USAGE)

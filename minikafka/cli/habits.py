@@ -1,12 +1,12 @@
-"""Words that people bring from Kafka's own tools and from kcat, in the order and form of ours.
+"""Rewrites arguments in the style of Kafka's tools and kcat into the form that minikafka parses.
 
-| typed | understood as |
+| The user types | The parser receives |
 |---|---|
 | `minikafka -b HOST topics list`, `topics -b HOST list` | `topics list -b HOST` |
-| `consume -t T`, `consume --topic T`, `topics describe --topic T` | the topic by itself |
-| `topics --create …`, `--list`, `--describe`, `--alter`, `--delete` | the action |
+| `consume -t T`, `consume --topic T`, `topics describe --topic T` | `T` as a positional argument |
+| `topics --create …`, `--list`, `--describe`, `--alter`, `--delete` | the action of that name |
 | `--before -7d` | `--before=-7d` |
-| `acls --add …`, `--list`, `--remove` | the action |
+| `acls --add …`, `--list`, `--remove` | the action of that name |
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ _ACTIONS: Final = {
 
 
 def connection_word_count(words: Sequence[str]) -> int:
-    """How many words at the beginning are `-b HOST` and its like; one more if a value is due."""
+    """Return how many leading arguments belong to connection options such as `-b HOST`.
+
+    The count includes an option's value even if that value has not been typed yet.
+    """
     count = 0
     while count < len(words) and words[count].startswith(_CONNECTION):
         count += 2 if words[count] in _CONNECTION else 1
@@ -37,18 +40,21 @@ def connection_word_count(words: Sequence[str]) -> int:
 
 
 def connection_last(words: Sequence[str]) -> list[str]:
-    """`-b HOST` and `-X KEY=VALUE` from before a command to behind it."""
+    """Move leading connection options such as `-b HOST` and `-X KEY=VALUE` to the end."""
     count = connection_word_count(words)
     return [*words[count:], *words[:count]] if count < len(words) else list(words)
 
 
 def in_our_words(tool: str, words: Sequence[str]) -> list[str]:
-    """What stands behind the name of a tool, as its parser knows it."""
+    """Rewrite a command's arguments from the style of Kafka's tools or kcat to the parser's
+    form.
+    """
     found: list[str] = []
     for word in words:
         option, equals, value = word.partition("=")
         if found and found[-1] in _TIME_OPTIONS and word.startswith("-") and word[1:2].isdecimal():
-            found[-1] += f"={word}"  # else argparse takes it for an option
+            # Otherwise argparse would treat the negative value as an option.
+            found[-1] += f"={word}"
         elif option not in _TOPIC_OPTIONS.get(tool, ()):
             found.append(word)
         elif equals:

@@ -1,7 +1,8 @@
-"""`minikafka <command>`: finds the command, runs it, turns its end into an exit code.
+"""Dispatches `minikafka <command>` and converts the command's outcome to an exit status.
 
-Only the package of that command is imported: first its `arguments`, so that `--help` answers at
-once, and when the words have been understood its `command`, and with it the SDK (ADR 16).
+Only the selected command's package is imported. Its `arguments` module is imported first, so that
+`--help` is fast. Its `command` module, which loads the SDK, is imported after the arguments have
+been parsed (ADR 16).
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ _TOOLS: Final = (
 
 
 def main(words: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
+    """Run the command named in the arguments and return its exit status."""
     command, *rest = connection_last(sys.argv[1:] if words is None else words) or ["help"]
     match command:
         case "version" | "--version":
@@ -108,7 +109,7 @@ def _parser(tool: str) -> ArgumentParser:
 
 
 def _run_tool(command: str, words: Sequence[str]) -> int:
-    """Turn every exception of a tool into an exit code and what is wrong on stderr."""
+    """Run a command, converting expected exceptions to a message on stderr and an exit status."""
     _speak_utf8(sys.stdout)
     _speak_utf8(sys.stderr)
     try:
@@ -117,7 +118,7 @@ def _run_tool(command: str, words: Sequence[str]) -> int:
         code = int(import_module(f"{_package(command)}.command").run(options))
         sys.stdout.flush()
         return code
-    except SystemExit as end:  # argparse has said why
+    except SystemExit as end:  # argparse has already printed a message.
         return end.code if isinstance(end.code, int) else USAGE
     except IncompleteError as error:
         return _complain(command, error.lines, FAILED)
@@ -143,14 +144,16 @@ def _complain(command: str, lines: list[str], code: int) -> int:
 
 
 def _reader_has_gone() -> int:
-    """The reader of stdout has closed it (`| head`): end silently, as by SIGPIPE."""
-    # The interpreter flushes stdout again at exit: discard the rest.
+    """Handle a closed stdout pipe, as with `| head`, by silently returning the status for
+    SIGPIPE.
+    """
+    # The interpreter flushes stdout again at exit, so discard the remaining output.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return 128 + signal.SIGPIPE
 
 
 def _speak_utf8(stream: TextIO) -> None:
-    """Write records as UTF-8 whatever the locale is."""
+    """Make a text stream use UTF-8 regardless of the locale."""
     reconfigure = getattr(stream, "reconfigure", None)
     if reconfigure is not None:
         reconfigure(encoding="utf-8", errors="surrogateescape")

@@ -1,8 +1,8 @@
-"""`minikafka console`: a cluster in the browser, as it moves. See docs/console.md and ADR 46.
+"""The web console, which shows a live view of a cluster. See docs/console.md and ADR 46.
 
-The console is a client on the SDK. `page` is what the browser runs; it asks `server` again and
-again, whose `views` answer from what `watching` and `reading` get from the brokers. `what_if`
-breaks a test cluster on purpose.
+The console is a Kafka client built on the SDK. The browser runs the code in `page`, which polls the
+HTTP API in `server`. The `views` package builds the responses from data that `watching` and
+`reading` fetch from the brokers. The `what_if` package injects failures into a test cluster.
 """
 
 from minikafka_client.extras import requires_extra

@@ -1,4 +1,4 @@
-"""What a page asks with, and how it is refused."""
+"""Parses and validates the arguments of requests to the console's HTTP API."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NUMBER: Final = re.compile(r"-?[0-9]{1,19}")
 
 
 class Refusal(Exception):
-    """A request that is not served; the text is a sentence for the user."""
+    """Raised to reject an HTTP request. The message is shown to the user."""
 
     def __init__(self, text: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
         super().__init__(text)
@@ -27,7 +27,10 @@ class Refusal(Exception):
 
 
 class Arguments:
-    """The query of a GET or the JSON object of a POST. Every method raises Refusal."""
+    """The query parameters of a GET request or the JSON body of a POST request.
+
+    The accessor methods raise Refusal if an argument is missing or invalid.
+    """
 
     def __init__(self, given: object) -> None:
         if not isinstance(given, Mapping):
@@ -35,11 +38,11 @@ class Arguments:
         self._given = given
 
     def has(self, name: str) -> bool:
-        """Whether it is given; a field of a form that was left empty is not."""
+        """Return whether the argument was given. An empty form field counts as not given."""
         return self._given.get(name) not in (None, "")
 
     def text(self, name: str, default: str | None = None) -> str:
-        """It may be empty."""
+        """Return a string argument, which may be empty."""
         value = self._given.get(name, default)
         if not isinstance(value, str):
             raise Refusal(f"{name} is needed, as text.")
@@ -50,26 +53,28 @@ class Arguments:
         return value
 
     def text_or_null(self, name: str) -> str | None:
-        """Null must be said: leaving it out is refused."""
+        """Return a string argument, or None if it is explicitly null. A missing argument is an
+        error.
+        """
         return None if self._given.get(name, "") is None else self.text(name)
 
     def number(self, name: str, least: int = 0, most: int = INT64_MAX) -> int:
-        """A whole number, given as one or as text."""
+        """Return an integer argument, which may be given as a number or as a string."""
         return whole_number(name, str(self._given.get(name)), least, most)
 
     def number_or(self, name: str, default: T, least: int = 0, most: int = INT64_MAX) -> int | T:
-        """The same, or `default` if it is not given."""
+        """Return an integer argument, or `default` if the argument was not given."""
         return self.number(name, least, most) if self.has(name) else default
 
     def choice(self, name: str, choices: Collection[str], default: str | None = None) -> str:
-        """One of `choices`."""
+        """Return a string argument that must be one of `choices`."""
         value = self.text(name, default)
         if value not in choices:
             raise Refusal(f"{name} is one of {', '.join(filter(None, choices))}.")
         return value
 
     def pairs(self, name: str) -> list[tuple[str, str]]:
-        """Lines of `name=value`."""
+        """Parse an argument that consists of `name=value` lines into pairs."""
         lines = [line.removesuffix("\r") for line in self.text(name, "").split("\n")]
         parts = [line.partition("=") for line in lines if line.strip()]
         if not all(equals for _, equals, _ in parts):
@@ -77,18 +82,21 @@ class Arguments:
         return [(key.strip(), value) for key, _, value in parts]
 
     def objects(self, name: str) -> list[Arguments]:
-        """A list of JSON objects."""
+        """Return an argument that is a list of JSON objects."""
         value = self._given.get(name)
         if not isinstance(value, list):
             raise Refusal(f"{name} is needed, as a list.")
         return [Arguments(each) for each in value]
 
     def matches(self, text: str) -> bool:
-        """Whether `text` passes the filter of a list."""
+        """Return whether `text` contains the request's `filter` argument, ignoring case."""
         return self.text("filter", "").casefold() in text.casefold()
 
     def page_of(self, rows: Sequence[T], size: int = ROWS_PER_PAGE) -> tuple[Sequence[T], Json]:
-        """The rows of the page that is asked for, or of the last; and where that page is."""
+        """Return the rows of the requested page and the pagination details.
+
+        If the page number is too large, return the last page.
+        """
         pages = max(1, -(-len(rows) // size))
         page = min(self.number_or("page", 1, least=1), pages)
         place = {"page": page, "pages": pages, "total": len(rows)}
@@ -96,12 +104,12 @@ class Arguments:
 
 
 def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) -> int:
-    """Raises Refusal."""
+    """Parse an integer between `least` and `most`. Raises Refusal if the text is invalid."""
     if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
         raise Refusal(f"{name} must be a whole number from {least} to {most}.")
     return int(text)
 
 
 def long(value: int | None) -> str | None:
-    """A number of 64 bits for the page, where JavaScript would round it."""
+    """Convert a 64-bit integer to a string, because JavaScript would round a large JSON number."""
     return None if value is None else str(value)

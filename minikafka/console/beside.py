@@ -1,4 +1,4 @@
-"""A console beside a program that does other things: a test, or `minikafka up`."""
+"""Runs the console in a background thread, for example in a test or in `minikafka up`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from minikafka.testing.cluster import Cluster
 
 
 class ConsoleThread:
-    """A console that serves from its own thread, within `with`. Raises as `Console.start`."""
+    """A context manager that serves a console from a background thread.
+
+    Entering the context raises the same exceptions as `Console.start`.
+    """
 
     url: str
 
@@ -36,10 +39,13 @@ class ConsoleThread:
 
 
 def open_console(cluster: Cluster, *, port: int = 0, read_only: bool = False) -> ConsoleThread:
-    """The console of a test cluster, with What if; on a secured one it is the user admin.
+    """Return a context manager that serves a console for a test cluster, including the What if
+    page.
 
-    with open_console(kafka_cluster) as console:
-        input(f"look at {console.url}, then press Enter")
+    On a secured cluster, the console authenticates as the user `admin`. For example:
+
+        with open_console(kafka_cluster) as console:
+            input(f"Open {console.url}, then press Enter")
     """
     client = cluster.client_settings("sdk")
     options = ConsoleOptions(cluster.bootstrap, client, port=port, read_only=read_only)

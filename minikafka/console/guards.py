@@ -1,4 +1,8 @@
-"""Who may use the console: this machine's user, or whoever has the token; never another site."""
+"""Access control for the console.
+
+The console serves local users, or clients that present its token. It always rejects requests from
+other websites.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,9 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from minikafka.console.asking import Refusal
 
 TOKEN_HEADER: Final = "X-Console-Token"
-"""Not a cookie, which browsers would send to every port of the host, and for other sites too."""
+"""The HTTP header that carries the token. A cookie would be unsafe, because browsers send cookies
+to every port of a host and with cross-site requests.
+"""
 
 RESPONSE_HEADERS: Final = {
     "Content-Security-Policy": (
@@ -29,7 +35,7 @@ RESPONSE_HEADERS: Final = {
 
 
 def is_loopback(host: str) -> bool:
-    """Whether this name or address means this machine, whatever any name server says."""
+    """Return whether `host` is "localhost" or a loopback address, without using DNS."""
     try:
         return ip_address(host).is_loopback
     except ValueError:
@@ -37,8 +43,9 @@ def is_loopback(host: str) -> bool:
 
 
 def check_host(headers: Mapping[str, str], token: str | None) -> None:
-    """Refuse a site that has pointed its own name at this machine. With a token it gets nothing
-    anyway, so any name will do.
+    """Reject a request whose Host header is not a loopback name, to prevent DNS rebinding.
+
+    If the console has a token, any host name is allowed, because the token protects the data.
     """
     try:
         host = urlsplit(f"//{headers.get('Host', '')}").hostname or ""
@@ -50,8 +57,8 @@ def check_host(headers: Mapping[str, str], token: str | None) -> None:
 
 
 def check_caller(headers: Mapping[str, str], token: str | None) -> None:
-    """Refuse what a page of another origin sends, and whoever lacks the token."""
-    # Browsers alone set Sec-Fetch-Site. It stays right behind a proxy that rewrites Host.
+    """Reject cross-origin requests, and requests without the token if the console has one."""
+    # Only browsers set Sec-Fetch-Site. It remains correct behind a proxy that rewrites Host.
     site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
     is_own = origin is None or origin.partition("://")[2] == headers.get("Host")
     if site != "same-origin" and not (site == "none" and is_own):
@@ -63,7 +70,10 @@ def check_caller(headers: Mapping[str, str], token: str | None) -> None:
 
 
 def check_change(content_type: str, *, read_only: bool) -> None:
-    """Refuse every POST of a read-only console, and those that a plain form could send."""
+    """Reject a POST request if the console is read-only or if the body is not JSON.
+
+    Requiring JSON blocks requests from plain HTML forms on other sites.
+    """
     if read_only:
         raise Refusal("This console is read-only.", HTTPStatus.FORBIDDEN)
     if content_type != "application/json":

@@ -1,4 +1,4 @@
-"""What a console is started with."""
+"""Defines the options with which a console is started."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ LOOPBACK: Final = "127.0.0.1"
 
 @dataclass(frozen=True)
 class ConsoleOptions:
-    """`client` has the SDK's connection options, such as those for TLS and SASL.
+    """The configuration of a console.
 
-    Port 0 is a free one. A console on another `host` than the loopback interface makes itself a
-    `token` unless it is given one. `idle_s` after the last request no page counts as open.
+    `client` holds the SDK's connection options, such as those for TLS and SASL. Port 0 selects a
+    free port. If `host` is not a loopback address and no `token` is given, the console generates a
+    token. The console assumes that all pages are closed `idle_s` seconds after the last request.
     """
 
     bootstrap: str

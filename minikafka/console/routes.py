@@ -1,4 +1,7 @@
-"""The paths below `api/`. A GET never changes the cluster; everything that does is a POST."""
+"""The routes of the console's HTTP API, relative to `api/`.
+
+GET requests never change the cluster. All changes use POST.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,9 @@ from minikafka.console.views import (
 from minikafka.console.watching.visit import Visit
 
 Handler = Callable[[Visit, Arguments], Awaitable[object]]
-"""Returns what JSON can hold, or for a file an async generator of its bytes."""
+"""A request handler. It returns a JSON-serializable value, or an async generator of bytes for a
+file download.
+"""
 
 VIEWS: Final[Mapping[str, Handler]] = {
     "cluster": cluster.overview,

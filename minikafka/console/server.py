@@ -1,4 +1,4 @@
-"""The HTTP server: the page's files, and the answers to its requests."""
+"""The console's HTTP server, which serves the static web page and its JSON API."""
 
 from __future__ import annotations
 
@@ -43,9 +43,11 @@ _WRITE_TIMEOUT_S: Final = 30
 
 
 class Console:
-    """Serves from `start` to `close`, or within `async with`; `url` is where, with the token.
+    """The web console's HTTP server. Use `start` and `close`, or use it as an async context
+    manager.
 
-    With `breakable`, the test cluster that the options name, it offers What if.
+    After startup, `url` is the console's address, including the token if there is one. Pass the
+    test cluster that `options` refers to as `breakable` to enable the What if page.
     """
 
     url: str
@@ -76,9 +78,10 @@ class Console:
         )
 
     async def start(self) -> None:
-        """Listen; the cluster is not asked before a page does.
+        """Start listening. The console does not connect to the cluster until a page requests data.
 
-        Raises OSError, OverflowError, and ConfigError for options that no client takes.
+        Raises OSError or OverflowError if the address cannot be used, and ConfigError if the client
+        options are invalid.
         """
         Admin(self._options.bootstrap, **self._options.client)
         if self._options.schema_registry is not None:
@@ -90,11 +93,11 @@ class Console:
         await web.SockSite(self._runner, listener).start()
         name = socket.gethostname() if host in ("", "0.0.0.0", "::") else host
         self.url = f"http://{f'[{name}]' if ':' in name else name}:{listener.getsockname()[1]}/"
-        if self._token is not None:  # behind `#` it reaches no log of a proxy
+        if self._token is not None:  # A token in the URL fragment does not appear in proxy logs.
             self.url += f"#/cluster?{urlencode({'token': self._token})}"
 
     async def close(self) -> None:
-        """Stop listening, end a scene that is playing, and disconnect."""
+        """Stop listening, stop any running scene and disconnect from the cluster."""
         await self._runner.cleanup()
         await self._visits.close()
 
@@ -138,12 +141,17 @@ class Console:
             if is_change:
                 visit.readings.forget()
             if isinstance(result, AsyncGenerator):
-                async with self._downloads:  # each holds a record, for as long as its browser takes
+                # Limit downloads, because each keeps a record in memory until the browser has read
+                # it.
+                async with self._downloads:
                     return await _send_file(request, result)
         return web.json_response(result)
 
     async def _about(self, visit: Visit, _: Arguments) -> Json:
-        """Every page asks this again and again, whatever it shows."""
+        """Return the console's version and capabilities, and keep the history up to date.
+
+        Every open page polls this route, regardless of which view it shows.
+        """
         keep_history(visit)
         return {
             "version": __version__,
@@ -167,11 +175,12 @@ async def _body(request: web.Request) -> object:
 async def _send_file(
     request: web.Request, pieces: AsyncGenerator[bytes, None]
 ) -> web.StreamResponse:
-    """The next piece is read when the browser has taken the last one."""
+    """Stream a file download, reading each chunk only after the previous one has been sent."""
     response = web.StreamResponse(headers={"Content-Disposition": "attachment"})
     response.content_type = "application/octet-stream"
     async with aclosing(pieces):
-        piece = await anext(pieces, None)  # its failure can still be told
+        # A failure before the response starts can still be reported.
+        piece = await anext(pieces, None)
         await response.prepare(request)
         try:
             while piece is not None:
@@ -180,7 +189,7 @@ async def _send_file(
                         await response.write(piece[start : start + _WRITE_BYTES])
                 piece = await anext(pieces, None)
         except (Refusal, ClientError, TimeoutError, ConnectionError):
-            # Broken off, so that the browser does not keep a part for the whole.
+            # Abort the connection, so that the browser does not treat a partial file as complete.
             if request.transport is not None:
                 request.transport.abort()
     return response

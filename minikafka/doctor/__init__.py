@@ -1,7 +1,8 @@
-"""Finds out what is wrong with a cluster or a node, and says what to change (ADR 44).
+"""Diagnoses problems in a cluster or a node and suggests fixes (ADR 44).
 
-`observing` asks and reads, and changes nothing; what it sees are the values of `observations`.
-`judging` turns those into `findings`, without I/O. `examination` puts the two in order.
+The `observing` package collects data without changing anything, and stores it in the types of
+`observations`. The `judging` package turns that data into `findings` without performing I/O. The
+`examination` module runs both steps.
 """
 
 from minikafka.doctor.examination import examine_addresses, examine_cluster

@@ -1,4 +1,6 @@
-"""A cluster from the outside: a client's way to it, then its state and its groups."""
+"""Examines a cluster as a client: first the connection path, then the cluster's state and
+groups.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +35,10 @@ async def examine_addresses(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """Follow the way of a client with these arguments of `Admin`, then `examine_cluster`.
+    """Check that a client can reach the cluster from the bootstrap addresses, then examine the
+    cluster.
 
-    Raises ConfigError for arguments that no client takes.
+    `client_options` are keyword arguments for `Admin`. Raises ConfigError if they are invalid.
     """
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
@@ -60,10 +63,11 @@ async def examine_addresses(
 async def examine_cluster(
     admin: Admin, *, timeout_s: float = TIMEOUT_S, watch_s: float = WATCH_S
 ) -> Report:
-    """What is wrong with the cluster of a started client; changes nothing, and raises nothing.
+    """Examine the cluster that a started admin client is connected to, and return a report.
 
-    Each question may take `timeout_s`. Groups that are behind and open transactions are watched
-    for up to `watch_s`. Of a huge cluster a bounded part is looked at, and the report says so.
+    This function changes nothing and reports client errors as findings. Each request may take up to
+    `timeout_s`. Lagging groups and open transactions are observed for up to `watch_s`. In a very
+    large cluster only a part is checked, and the report says so.
     """
     try:
         return await _examine(Survey(admin, timeout_s), watch_s)
@@ -93,7 +97,7 @@ def _no_answer(error: ClientError) -> Report:
 
 
 def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
-    """One sentence for each reason."""
+    """Yield one sentence for each reason why some checks could not be run."""
     subjects: dict[str, list[str]] = {}
     for gap in gaps:
         reason = gap.reason

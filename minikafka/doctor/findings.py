@@ -1,4 +1,4 @@
-"""What an examination comes to. All text is plain: whoever shows it has to escape it."""
+"""The findings and the report of an examination. All text is unescaped plain text."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Finding:
-    """`code` names the kind of trouble and never changes; `problem` is one sentence, and `remedy`
-    says what to change or to check. `subjects` are all the topics, groups, addresses or paths
-    concerned, of which the sentences name a few.
+    """One problem that the doctor found.
 
-    One that `is_note` may be just what its owner wants, and does not count as a fault.
+    `code` is a stable identifier for the kind of problem. `problem` describes the problem, and
+    `remedy` says what to change or check. `subjects` lists all affected topics, groups, addresses
+    or paths, even if the text names only a few. If `is_note` is true, the situation may be
+    intentional and does not count as a fault.
     """
 
     code: str
@@ -24,8 +25,10 @@ class Finding:
 
 @dataclass(frozen=True)
 class Report:
-    """`findings` are the faults, causes before their effects. `unseen` has a line for what could
-    not be looked at, and why.
+    """The result of an examination.
+
+    `findings` lists the faults, with causes before their effects. `unseen` has one line for each
+    check that could not be run, with the reason.
     """
 
     findings: tuple[Finding, ...] = ()
@@ -34,7 +37,7 @@ class Report:
 
     @classmethod
     def of(cls, found: Iterable[Finding], unseen: Iterable[str] = ()) -> Report:
-        """Faults and notes apart, each once."""
+        """Build a report, separating faults from notes and removing duplicates."""
         distinct = dict.fromkeys(found)
         return cls(
             tuple(each for each in distinct if not each.is_note),
@@ -48,7 +51,7 @@ class Report:
 
     @property
     def summary(self) -> str:
-        """The whole in one sentence."""
+        """A short summary of the report, based on its first finding."""
         if not self.findings:
             return f"Nothing is wrong{' in what could be looked at' if self.unseen else ''}."
         first, *others = self.findings

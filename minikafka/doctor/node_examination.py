@@ -1,4 +1,8 @@
-"""A node from its own machine: settings, directories, process, voters; then as a client sees it."""
+"""Examines a node from the machine that it runs on.
+
+The checks cover the node's settings, directories, process and voters, and then the cluster as a
+client sees it.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ _UNSEEN_PROCESS: Final = "the node's open files: its process cannot be seen by t
 
 
 class NodeStart(NamedTuple):
-    """How the node is started: the arguments of `minikafka-broker`, and by whom, if known."""
+    """The arguments with which `minikafka-broker` starts the node, and its system user if known."""
 
     file: str
     overrides: Sequence[str] = ()
@@ -48,8 +52,11 @@ async def examine_node(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """The environment counts as it does for the node. Without `bootstrap` a client's way begins at
-    one of the node's listeners. Raises OSError if the file cannot be read, ConfigError.
+    """Examine the node that `start` describes and return a report.
+
+    Environment variables override the settings in the same way as for the node. If `bootstrap` is
+    None, the client checks start at one of the node's listeners. Raises OSError if the settings
+    file cannot be read, and ConfigError if the client options are invalid.
     """
     try:
         loaded = load(read_properties(start.file), start.overrides, os.environ)
@@ -57,14 +64,15 @@ async def examine_node(
     except (SettingError, TextFileError) as error:
         return Report.of([_wrong_setting(start.file, error)])
     host = observe_host(settings, start.user)
-    # The image's variable counts only for empty directories, so it is no matter to one that runs.
+    # The container image uses CLUSTER_ID only to format empty directories, so it does not affect a
+    # running node.
     cluster_id = start.cluster_id or (None if host.process else os.environ.get("CLUSTER_ID"))
     report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
     unseen = [] if host.process else [_UNSEEN_PROCESS]
     door = await _knock_at_own_port(settings, timeout_s)
     if door is not None and door.obstacle is not None:
-        # Whatever has been found so far is the cause of that.
+        # Any earlier finding already explains the closed port.
         closed = [] if report.findings else [judge_closed_port(host, door)]
         return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
     if door is not None and host.process is None:
@@ -95,7 +103,7 @@ def _misspelt(loaded: Loaded) -> Iterator[Finding]:
 
 
 async def _knock_at_own_port(settings: BrokerSettings, timeout_s: float) -> Visit | None:
-    """None if the node chooses its ports at the start."""
+    """Try to connect to the node's first listener. Return None if its port is chosen at startup."""
     listeners = settings.broker_listeners() or settings.controller_listeners()
     return await knock(_local(listeners[0]), timeout_s) if listeners[0].port else None
 
@@ -106,8 +114,10 @@ def _local(listener: Listener) -> Address:
 
 
 def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) -> str | None:
-    """A listener that takes such a client; that of the brokers first, whose advertised address
-    must hold on this machine too.
+    """Return the address of a listener whose security protocol matches the client's, or None.
+
+    The inter-broker listener is preferred, because its advertised address must also work from this
+    machine.
     """
     security = ClientConfig.of("localhost:1", client_options).security
     protocol = ("SASL_" if security.sasl else "") + ("SSL" if security.tls else "PLAINTEXT")
@@ -119,8 +129,11 @@ def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) ->
 async def _examine_quorum(
     file: str, settings: BrokerSettings, host: Host, timeout_s: float
 ) -> Report:
-    """Visit the voters with the node's own certificate and login."""
-    scope = Scope("doctor", lambda name, error: None)  # a failed login shows in its visit
+    """Connect to the voters with the node's certificate and credentials, and report any
+    problems.
+    """
+    # An authentication failure is reported in the probe result.
+    scope = Scope("doctor", lambda name, error: None)
     try:
         builder = NodeSecurity(settings, WallClock(), scope).to_controllers
         protocol = security_protocols(settings)[settings.controller_listener_names[0]]
@@ -147,7 +160,7 @@ async def _examine_quorum(
 
 
 def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:
-    """Whether this leads to the node's own controller once it runs."""
+    """Return whether a voter's address refers to the examined node's controller listener."""
     if OwnAddress(settings).is_meant(str(address)):
         return voter_id in (None, settings.node_id)
     ports = {each.port for each in settings.controller_listeners()}
@@ -155,7 +168,10 @@ def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) ->
 
 
 def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
-    """A node that stands alone has port 0 for its controller."""
+    """Return the configured controller addresses, each with its voter id if that is known.
+
+    Port 0, which a standalone node uses for its controller, is skipped.
+    """
     if voters := settings.controller_quorum_voters:
         return {Address(each.host, each.port): each.id for each in voters if each.port}
     servers = map(parse_host_and_port, settings.controller_quorum_bootstrap_servers)
@@ -163,7 +179,7 @@ def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
 
 
 def _named_voters(visits: Mapping[Address, Visit]) -> dict[Address, int | None]:
-    """Those of a dynamic quorum, as far as a controller without a leader remembers them."""
+    """Return the voters of a dynamic quorum, as reported by the controllers that have no leader."""
     return {
         Address(node.host, node.port): node.node_id
         for visit in visits.values()

@@ -1,4 +1,4 @@
-"""What was seen, as values: at an address, in a cluster, on a node's machine."""
+"""Data types for what the doctor observes at an address, in a cluster and on a node's machine."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ANOTHER_NODE: Final = -1
 
 
 class Address(NamedTuple):
-    """Printed as clients are given it."""
+    """A host and port, which print in the `host:port` form of a bootstrap address."""
 
     host: str
     port: int
@@ -25,7 +25,7 @@ class Address(NamedTuple):
 
 
 class Obstacle(Enum):
-    """Where a client's way ends, in the order in which it gets there."""
+    """The reasons why a client's connection can fail, in the order in which a client meets them."""
 
     UNKNOWN_NAME = auto()
     REFUSED = auto()
@@ -42,11 +42,13 @@ class Obstacle(Enum):
 
 
 class Visit(NamedTuple):
-    """What a client meets at one address: an `obstacle` with its `detail`, or a node.
+    """The result of probing one address: either an `obstacle` with its `detail`, or a node's
+    response.
 
-    `nodes` are the brokers that a broker names, or the controllers that a controller names.
-    `node_id` is None if the node may not tell it, and ANOTHER_NODE if it is none of those expected.
-    `leader_id` is a controller's view of the quorum, -1 without a leader.
+    `nodes` lists the brokers that a broker reports, or the controllers that a controller reports.
+    `node_id` is None if the id could not be determined, and ANOTHER_NODE if it is none of the
+    expected ids. `leader_id` is the quorum leader according to a controller, or -1 if there is
+    none.
     """
 
     address: Address
@@ -62,14 +64,18 @@ class Visit(NamedTuple):
 
 
 class Way(NamedTuple):
-    """The addresses that a client is given, and by broker id those that it is told then."""
+    """The probe results for a client's bootstrap addresses and for each broker's advertised
+    address.
+    """
 
     bootstrap: Sequence[Visit]
     advertised: Mapping[int, Visit]
 
 
 class Voter(NamedTuple):
-    """Where a node's settings look for a controller: which one, unless it is a bootstrap server."""
+    """The probe result for a configured controller address. `node_id` is None for a bootstrap
+    server.
+    """
 
     node_id: int | None
     visit: Visit
@@ -77,18 +83,21 @@ class Voter(NamedTuple):
 
 
 class RecordTimes(NamedTuple):
-    """The timestamps of a partition's first record, and the largest, in ms since 1970."""
+    """The first record's timestamp and the largest timestamp in a partition, in epoch
+    milliseconds.
+    """
 
     first_ms: int
     largest_ms: int
 
 
 class ClusterState(NamedTuple):
-    """A cluster at `wall_ms` of this machine. What could not be had is missing from the mappings.
+    """The state of a cluster at the local time `wall_ms`. Unavailable data is omitted from the
+    mappings.
 
-    `explicit` are the keys of `broker_configs` that somebody has set. `clock_ahead_ms` is how far
-    the clock of the quorum's leader is ahead of this machine's, at least. `emptied` partitions had
-    records and hold none.
+    `explicit` holds the keys of `broker_configs` that have a non-default source. `clock_ahead_ms`
+    is the minimum amount by which the quorum leader's clock is ahead of the local clock. `emptied`
+    lists the partitions whose records have all been deleted.
     """
 
     wall_ms: int
@@ -107,9 +116,11 @@ class ClusterState(NamedTuple):
 
 
 class OpenTransaction(NamedTuple):
-    """One that stayed open in a partition, from `first_offset` on, as long as it was watched.
+    """A transaction that stayed open in a partition, from `first_offset`, for the whole
+    observation.
 
-    Without rights there is no id and no time; `is_hanging`: no coordinator knows of it.
+    The id and the times are unknown if the client lacks permission. `is_hanging` is true if no
+    coordinator knows about the transaction.
     """
 
     place: TopicPartition
@@ -121,9 +132,10 @@ class OpenTransaction(NamedTuple):
 
 
 class Activity(NamedTuple):
-    """Groups and transactions over `watched_ms`: `looks` has each group's states in turn.
+    """The groups and transactions that were observed over `watched_ms` milliseconds.
 
-    Records below the offsets in `overdue_below` have waited for longer than clients take to commit.
+    `looks` holds each group's samples in chronological order. Records below the offsets in
+    `overdue_below` are older than the usual commit interval of clients.
     """
 
     watched_ms: int
@@ -133,8 +145,11 @@ class Activity(NamedTuple):
 
 
 class Directory(NamedTuple):
-    """A log directory. `damage` says why `meta` cannot be read. `forbidden` are paths in it, or on
-    the way to it, that the node's user may not use, with their owners. `strays` are sizes by name.
+    """The observed state of a log directory.
+
+    `damage` explains why the directory or its `meta.properties` cannot be used. `forbidden` lists
+    the paths in or above the directory that the node's user cannot access, each with its owner.
+    `strays` lists the name and size of each stray partition directory.
     """
 
     path: str
@@ -150,7 +165,7 @@ class Directory(NamedTuple):
 
 
 class Process(NamedTuple):
-    """The process that has a node's directory open, and its descriptors."""
+    """The process that has a node's directory open, with its file descriptor counts."""
 
     pid: int
     user_id: int
@@ -161,11 +176,12 @@ class Process(NamedTuple):
 
 
 class Host(NamedTuple):
-    """A node as its machine shows it. `process` is None if there is none, or it cannot be seen.
+    """The state of a node as observed on its machine.
 
-    `file_limit` is what a process started from here could open. `known_voters` were the voters when
-    the node last took part in an election. `refusal` is the reason that it has noted for not
-    following the quorum.
+    `process` is None if the node is not running or its process is not visible. `file_limit` is the
+    open file limit that a process started from here would have. `known_voters` are the voters from
+    the node's last election. `refusal` is the reason that the node recorded for refusing to follow
+    the quorum.
     """
 
     user: str

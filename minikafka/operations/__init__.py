@@ -1,8 +1,8 @@
-"""What operators ask of a cluster and do to it, for the commands, the doctor and the console.
+"""Cluster administration tasks that the commands, the doctor and the console share.
 
-This room is a client on the SDK, of minikafka and of Apache Kafka alike, and prints nothing.
-Questions take a `Survey`, which gets what it can within seconds and names the rest. A change is
-planned first, so that it can be looked at, and then applied.
+This package is built on the SDK, works with both minikafka and Apache Kafka, and prints nothing.
+Queries take a `Survey`, which collects the data that is available within a few seconds and records
+what is missing. Changes are planned first, so that the user can review them, and then applied.
 """
 
 from minikafka.operations.cluster import Broker, ClusterOverview, cluster_overview, list_brokers

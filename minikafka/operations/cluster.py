@@ -1,4 +1,4 @@
-"""What a cluster is made of: its brokers, also those that are down, and its controller."""
+"""Describes a cluster's brokers, including those that are down, and its active controller."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from minikafka_client import (
 
 
 class Broker(NamedTuple):
-    """A registered broker. It is fenced while it is down or has not finished its start."""
+    """A registered broker. A broker is fenced while it is down or still starting."""
 
     node_id: int
     host: str
@@ -25,7 +25,7 @@ class Broker(NamedTuple):
 
 
 class ClusterOverview(NamedTuple):
-    """`controller_id` is the leader of the quorum, None if that is unknown."""
+    """A cluster's brokers and quorum. `controller_id` is the quorum leader, or None if unknown."""
 
     cluster_id: str
     controller_id: int | None
@@ -34,25 +34,35 @@ class ClusterOverview(NamedTuple):
 
 
 async def list_brokers(survey: Survey) -> list[Broker]:
-    """The brokers by id; before Kafka 4.0 only those that are up. ClientError if none answers."""
+    """Return the registered brokers, sorted by id. Raises ClientError if no broker responds.
+
+    Versions before Kafka 4.0 report only the brokers that are running.
+    """
     return _brokers(await describe_with_fenced(survey.admin, timeout_ms=survey.timeout_ms))
 
 
 async def describe_brokers(survey: Survey, node_id: int) -> tuple[str, list[Broker]]:
-    """The cluster's id and its brokers, as this one has them. ClientError if it does not answer."""
+    """Return the cluster id and the brokers as reported by one broker.
+
+    Raises ClientError if that broker does not respond.
+    """
     cluster = await describe_with_fenced(survey.admin, node_id, survey.timeout_ms)
     return cluster.cluster_id, _brokers(cluster)
 
 
 async def describe_quorum(survey: Survey) -> QuorumDescription:
-    """As its leader sees it. Raises ClientError; Timeout without a majority."""
+    """Return the quorum leader's description of the quorum.
+
+    Raises ClientError on failure, in particular Timeout if the quorum has no majority.
+    """
     return await survey.answer(lambda ms: survey.admin.describe_quorum(timeout_ms=ms), CONTROLLER)
 
 
 async def cluster_overview(survey: Survey) -> ClusterOverview:
-    """The brokers and the quorum. ClientError if no broker answers.
+    """Return the cluster's brokers and quorum. Raises ClientError if no broker responds.
 
-    In the place of the controller, Metadata and DescribeCluster name any living broker (KIP-590).
+    The controller id comes from the quorum, because Metadata and DescribeCluster report an
+    arbitrary live broker as the controller (KIP-590).
     """
     cluster = await describe_with_fenced(survey.admin, timeout_ms=survey.timeout_ms)
     quorum, controller_id = None, None
@@ -60,7 +70,7 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
         quorum = await describe_quorum(survey)
         controller_id = quorum.leader_id
     except ClientError as error:
-        if is_unsupported(error):  # with ZooKeeper the controller is the one that is named
+        if is_unsupported(error):  # A ZooKeeper-based cluster reports its real controller.
             controller_id = cluster.controller_id
         else:
             survey.miss("quorum", error)

@@ -1,4 +1,6 @@
-"""Lists that are put together from all brokers, of which each coordinates a part."""
+"""Collects lists of groups or transactions from all brokers, each of which coordinates some of
+them.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +20,11 @@ TRANSACTIONS_TOPIC: Final = "__transaction_state"
 async def ask_coordinators(
     survey: Survey, topic: str, kept: str, call: Callable[[int, float], Awaitable[list[T]]]
 ) -> list[T]:
-    """What all living brokers list, by `call(broker_id, timeout_ms)`, of what `topic` keeps.
+    """Call `call(broker_id, timeout_ms)` for every live broker and concatenate the results.
 
-    No broker mentions what lies in a partition of that topic without a leader: that is a gap too,
-    for whoever may describe the topic. `kept` is the word for it, such as "groups".
+    `topic` is the internal topic that stores the items, and `kept` is their plural name, such as
+    "groups". No broker lists the items of a leaderless partition of that topic. Such partitions are
+    recorded in `survey.gaps`, provided that the client may describe the topic.
     """
     admin, timeout_ms = survey.admin, survey.timeout_ms
     try:

@@ -1,4 +1,4 @@
-"""Elections on request: back to the preferred leader, or of a replica that is out of sync."""
+"""Plans and runs preferred and unclean leader elections."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from minikafka_client import BrokerError, PartitionInfo, TopicPartition
 
 
 class Election(NamedTuple):
-    """The leaders before and after; None where there is none, or none is known yet."""
+    """A partition's leader before and after an election.
+
+    None means no leader or an unknown leader.
+    """
 
     place: TopicPartition
     before: int | None
@@ -21,7 +24,9 @@ class Election(NamedTuple):
 async def plan_elections(
     survey: Survey, places: Iterable[TopicPartition], *, unclean: bool
 ) -> dict[TopicPartition, PartitionInfo]:
-    """Those of the partitions that need an election of this kind. Raises ClientError."""
+    """Return the partitions that need a preferred or an unclean election, with their current
+    state.
+    """
     return {
         place: state
         for place, state in (await _states(survey, places)).items()
@@ -32,7 +37,11 @@ async def plan_elections(
 async def elect_leaders(
     survey: Survey, planned: Mapping[TopicPartition, PartitionInfo], *, unclean: bool
 ) -> list[Election]:
-    """Hold the elections; one that the controller refuses is a gap. Raises ClientError."""
+    """Run the planned elections and return the old and new leaders.
+
+    Elections that the controller rejects are recorded in `survey.gaps`. Raises ClientError if the
+    request fails.
+    """
     if not planned:
         return []
     refused = await survey.admin.elect_leaders(planned, unclean=unclean)

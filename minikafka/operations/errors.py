@@ -1,16 +1,16 @@
-"""The errors of operations that the cluster's state does not allow."""
+"""Exceptions for operations that are not possible in the cluster's current state."""
 
 from minikafka_client import BrokerError, ClientError, ErrorCode
 
 
 class OperationError(Exception):
-    """Why an operation cannot be planned or carried out, in a sentence for the operator."""
+    """Raised when an operation cannot be planned or performed. The message is for the operator."""
 
 
 class NoOffsetsError(OperationError):
-    """A group has no offsets that would say which partitions a reset is about."""
+    """Raised when an offset reset names no partitions and the group has no committed offsets."""
 
 
 def is_unsupported(error: ClientError) -> bool:
-    """Whether the broker is too old for the question."""
+    """Return whether an error means that the broker is too old to support the request."""
     return isinstance(error, BrokerError) and error.code is ErrorCode.UNSUPPORTED_VERSION

@@ -1,6 +1,6 @@
-"""One description for groups of every kind: classic, consumer, share (KIP-932), streams (KIP-1071).
+"""Describes classic, consumer, share (KIP-932) and streams (KIP-1071) groups in a common format.
 
-Each kind has an API of its own, which answers for the other kinds that there is no such group.
+The group types use different APIs, and each API reports a group of another type as not found.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from minikafka_client import (
 
 SHARE: Final = "share"
 STREAMS: Final = "streams"
-"""Both the type and the protocol type of such groups."""
+"""These constants are both the group type and the protocol type of share and streams groups."""
 
 Details = ShareGroupDescription | StreamsGroupDescription
 _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
@@ -29,9 +29,10 @@ _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSIO
 async def describe_any_group(
     admin: Admin, name: str, timeout_ms: float | None = None, group_type: str = ""
 ) -> tuple[GroupDescription, Details | None]:
-    """A group, and what only its kind has; `group_type`, if known, saves asking for other kinds.
+    """Return the description of a group of any type, and any share or streams details.
 
-    Raises ClientError; BrokerError(GROUP_ID_NOT_FOUND) if there is none of any kind.
+    Passing `group_type` avoids trying the APIs of the other types. Raises BrokerError with
+    GROUP_ID_NOT_FOUND if the group does not exist, and ClientError for other failures.
     """
     kinds = [group_type] if group_type else ["", SHARE, STREAMS]
     for kind in kinds:
@@ -52,7 +53,7 @@ async def describe_any_group(
 async def find_group(
     admin: Admin, name: str, timeout_ms: float | None = None
 ) -> GroupDescription | None:
-    """The group of this name, of any kind; None if there is none. Raises ClientError."""
+    """Return the description of a group of any type, or None if the group does not exist."""
     try:
         group, _ = await describe_any_group(admin, name, timeout_ms)
     except BrokerError as error:
@@ -65,7 +66,7 @@ async def find_group(
 async def stored_offsets(
     admin: Admin, group: GroupDescription, timeout_ms: float | None = None
 ) -> dict[TopicPartition, int]:
-    """Where the group would go on: committed offsets, or start offsets. Raises ClientError."""
+    """Return a group's committed offsets, or the start offsets of a share group."""
     if group.protocol_type != SHARE:
         return await admin.list_group_offsets(group.group_id, timeout_ms=timeout_ms)
     queues = await admin.list_share_group_offsets(group.group_id, timeout_ms=timeout_ms)
@@ -81,7 +82,9 @@ def _of_share_group(group: ShareGroupDescription) -> GroupDescription:
 
 
 def _of_streams_group(group: StreamsGroupDescription) -> GroupDescription:
-    """A member's partitions are those that its active tasks read."""
+    """Convert a streams group's description, assigning each member its active tasks' input
+    partitions.
+    """
     sources = {
         part.subtopology_id: (*part.source_topics, *part.repartition_source_topics)
         for part in group.subtopologies

@@ -1,4 +1,4 @@
-"""Groups: which there are, who is in them, and how far behind they are."""
+"""Lists groups and computes their members' assignments and their lag."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ _TOGETHER: Final = 500
 
 
 class PartitionProgress(NamedTuple):
-    """A group in one partition; None for what is not there or not known.
+    """A group's position in one partition. Fields are None if they are absent or unknown.
 
-    The lag counts the offsets from the committed one to the end, as Kafka's tools do. Of a share
-    group the offset is where its queue begins, the lag its backlog, and members share partitions.
+    As in Kafka's tools, the lag is the end offset minus the committed offset. For a share group,
+    `offset` is the start offset, `lag` is the backlog, and `member_id` may list several members.
     """
 
     place: TopicPartition
@@ -38,10 +38,10 @@ class PartitionProgress(NamedTuple):
 
 
 class GroupLag(NamedTuple):
-    """A group, and every partition that it has an offset of or has assigned to a member.
+    """A group and its position in every partition that it has an offset for or has assigned.
 
-    `group_type` is empty for a classic or consumer group that was asked for by name. `details` has
-    what only share groups and streams groups have.
+    `group_type` is empty for a classic or consumer group that was requested by name. `details` is
+    set only for share groups and streams groups.
     """
 
     group: GroupDescription
@@ -51,12 +51,12 @@ class GroupLag(NamedTuple):
 
     @property
     def total_lag(self) -> int:
-        """The sum of the lags that are known."""
+        """The sum of the known lags of all partitions."""
         return sum(each.lag or 0 for each in self.partitions)
 
 
 class _Seen(NamedTuple):
-    """What a group's coordinator says of it."""
+    """The description and offsets of a group, as reported by its coordinator."""
 
     group: GroupDescription
     group_type: str
@@ -74,7 +74,7 @@ class _Seen(NamedTuple):
 
 
 async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupListing]:
-    """The groups of all coordinators that answer, by name; of some states if those are given."""
+    """Return the groups of all responding coordinators, sorted by name and filtered by `states`."""
     wanted = list(states)
     listed = await ask_coordinators(
         survey,
@@ -82,11 +82,15 @@ async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupL
         "groups",
         lambda node, ms: survey.admin.list_groups(states=wanted, node_id=node, timeout_ms=ms),
     )
-    return sorted({each.group_id: each for each in listed}.values())  # two list one that moves
+    # Two brokers may list a group while its coordinator moves.
+    return sorted({each.group_id: each for each in listed}.values())
 
 
 async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list[GroupLag]:
-    """These groups, or all; one that is named and not there is a gap."""
+    """Return the lag of the named groups, or of all groups if `names` is None.
+
+    A named group that does not exist is recorded in `survey.gaps`.
+    """
     if names is None:
         return await lags_of_listed(survey, await list_groups(survey))
     found = await survey.each(
@@ -96,7 +100,10 @@ async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list
 
 
 async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list[GroupLag]:
-    """As `group_lags`. Where there are many, most have no members: those are asked together."""
+    """Return the lag of groups that were already listed.
+
+    Empty groups, usually the majority in a large cluster, are queried in batches.
+    """
     groups = {each.group_id: each for each in listed}
     found = await _look_at_empty(survey, groups)
 
@@ -105,7 +112,7 @@ async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list
             return await _look_at(survey, name, groups[name].group_type, timeout_ms)
         except BrokerError as error:
             if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
-                return None  # deleted since it was listed
+                return None  # The group was deleted after it was listed.
             raise
 
     others = [name for name in groups if name not in found]
@@ -114,7 +121,10 @@ async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list
 
 
 async def _look_at_empty(survey: Survey, groups: Mapping[str, GroupListing]) -> dict[str, _Seen]:
-    """A group that is left out here is asked by itself, which tells the reason."""
+    """Fetch the offsets of the empty groups in batches.
+
+    Groups that fail are omitted, so that the caller queries them individually and gets the error.
+    """
     names = [n for n, g in groups.items() if g.state == _EMPTY and g.group_type in _COMMITTING]
 
     async def ask(first: int, timeout_ms: float) -> dict[str, dict[TopicPartition, int]]:
@@ -150,7 +160,10 @@ async def _look_at(survey: Survey, name: str, group_type: str, timeout_ms: float
 
 
 async def _end_offsets(survey: Survey, places: set[TopicPartition]) -> dict[TopicPartition, int]:
-    """Of the topics that exist: groups keep offsets of deleted ones for a while."""
+    """Return the end offsets of the partitions whose topics still exist.
+
+    Groups keep the offsets of deleted topics for a while.
+    """
     names = {place.topic for place in places}
     there = await survey.ask("offsets", lambda _: describe_topics(survey, names, if_exists=True))
     if not there:

@@ -1,4 +1,4 @@
-"""Whether all is well: brokers up, partitions led and in sync, voters caught up, disks working."""
+"""Checks the health of a cluster's brokers, partitions, voters and log directories."""
 
 from __future__ import annotations
 
@@ -22,14 +22,17 @@ from minikafka_client import (
 
 _MIN_ISR: Final = "min.insync.replicas"
 _VOTER_BEHIND_MS: Final = 10_000
-"""Five times the default of `controller.quorum.fetch.timeout.ms`."""
+"""A voter counts as lagging after this long, which is five times the default of
+`controller.quorum.fetch.timeout.ms`.
+"""
 
 
 class Health(NamedTuple):
-    """A partition without a leader is `offline` and in no other list of partitions.
+    """The result of a cluster health check.
 
-    `not_preferred` (led by another than the first replica) and `reassigning` are no faults.
-    `failed_log_dirs` has pairs of broker and path.
+    A partition without a leader is listed in `offline` and not as under-replicated. `not_preferred`
+    lists partitions that are not led by their first replica. Neither those nor `reassigning`
+    partitions count as faults. `failed_log_dirs` holds (broker id, path) pairs.
     """
 
     overview: ClusterOverview
@@ -44,19 +47,19 @@ class Health(NamedTuple):
 
     @property
     def fenced_brokers(self) -> list[int]:
-        """The brokers that are registered and down."""
+        """The ids of the brokers that are registered but fenced."""
         return [broker.node_id for broker in self.overview.brokers if broker.is_fenced]
 
     @property
     def is_healthy(self) -> bool:
-        """Whether no fault was seen; the survey's gaps say what was not looked at."""
+        """Whether no fault was found. Checks that could not be run are listed in `survey.gaps`."""
         partitions = self.offline or self.under_replicated
         nodes = self.fenced_brokers or self.lagging_voters or self.failed_log_dirs
         return not partitions and not nodes
 
 
 async def cluster_health(survey: Survey) -> Health:
-    """Look at the whole cluster. ClientError if no broker answers."""
+    """Check the health of the whole cluster. Raises ClientError if no broker responds."""
     topics = await describe_topics(survey)
     states = dict(partition_states(topics))
     led = {place: state for place, state in states.items() if state.leader >= 0}
@@ -64,7 +67,7 @@ async def cluster_health(survey: Survey) -> Health:
     min_isrs, directories = await asyncio.gather(
         _min_isrs(survey, [place.topic for place in short]), log_dirs(survey)
     )
-    # The controller comes last: without a majority it holds up the connection that asks it.
+    # Query the controller last. Without a quorum majority, that request blocks its connection.
     overview = await cluster_overview(survey)
     moves = {} if overview.controller_id is None else await _moves(survey)
     wanted = {place: _replication_factor(state, moves.get(place)) for place, state in short.items()}
@@ -91,8 +94,8 @@ async def cluster_health(survey: Survey) -> Health:
 
 
 def lagging_voters(quorum: QuorumDescription) -> list[int]:
-    """The voters that have not caught up with this leader, or not for ten seconds."""
-    now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # the leader's clock
+    """Return the voters that have never fetched from this leader or have lagged for ten seconds."""
+    now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # This is the leader's clock.
     return sorted(
         voter.replica_id
         for voter in quorum.voters
@@ -102,12 +105,12 @@ def lagging_voters(quorum: QuorumDescription) -> list[int]:
 
 
 def _last_seen_ms(voter: QuorumReplica) -> int:
-    """Between its first fetches from a new leader a voter has not been seen to catch up yet."""
+    """Return when a voter last caught up, or its last fetch time if it has not caught up yet."""
     return voter.last_caught_up_ms if voter.last_caught_up_ms >= 0 else voter.last_fetch_ms
 
 
 def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
-    """Replicas that a reassignment is still filling are not missed (KIP-352)."""
+    """Return the replication factor without replicas that a reassignment is adding (KIP-352)."""
     return len(state.replicas) - (0 if move is None else len(move.adding))
 
 

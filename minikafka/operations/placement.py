@@ -1,4 +1,7 @@
-"""Where replicas shall be, with as little copying as will do. No I/O and no randomness (ADR 43)."""
+"""Computes replica placements that copy as little data as possible.
+
+The algorithm is deterministic and performs no I/O (ADR 43).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from minikafka_client import TopicPartition
 
 
 class Placed(NamedTuple):
-    """A partition's replicas, the preferred leader first, and how many it shall have."""
+    """A partition's current replicas, preferred leader first, and its target replication factor."""
 
     replicas: Sequence[int]
     in_sync: Collection[int]
@@ -28,13 +31,16 @@ def place_replicas(
     other_replicas: Mapping[int, int] | None = None,
     balance: bool = False,
 ) -> dict[TopicPartition, list[int]]:
-    """The new replicas of each partition. OperationError if there are too few brokers.
+    """Return the new replicas of each partition. Raises OperationError if there are too few
+    brokers.
 
-    `racks` has the brokers that may hold replicas; those of them that are `resting` keep theirs and
-    get no more. New replicas go to a rack that the partition lacks, and there to the broker with
-    the fewest of these partitions, then of `other_replicas`. With `balance`, replicas that could
-    stay move too, until each partition has all the racks that it can have and no broker has two
-    replicas more than another that could take one.
+    `racks` maps each eligible broker to its rack. Brokers in `resting` keep their replicas but
+    receive no new ones. A new replica goes to a rack that the partition does not use yet. Ties go
+    to the broker with the fewest of these partitions, and then to the one with the fewest
+    `other_replicas`.
+
+    If `balance` is true, existing replicas also move. They move until each partition spans as many
+    racks as possible and no broker has two replicas more than another broker that could accept one.
     """
     layout = _Layout(partitions, racks, resting, other_replicas or {})
     for place in partitions:
@@ -49,7 +55,7 @@ def place_replicas(
 
 
 class _Layout:
-    """Owns the replicas as they are planned so far, and their count on each broker."""
+    """The replica placement under construction, with the number of replicas on each broker."""
 
     def __init__(
         self,
@@ -59,7 +65,7 @@ class _Layout:
         other_replicas: Mapping[int, int],
     ) -> None:
         self._partitions = partitions
-        # A broker without a rack is a rack of its own.
+        # Treat each broker without a rack as a separate rack.
         self._racks = {broker: broker if rack is None else rack for broker, rack in racks.items()}
         self._takers = sorted(racks.keys() - set(resting))
         self._other = other_replicas
@@ -70,7 +76,9 @@ class _Layout:
         self._counts = Counter(broker for each in self.replicas.values() for broker in each)
 
     def shrink(self, place: TopicPartition, *, spread: bool) -> None:
-        """Drop replicas beyond the factor; with `spread` also those that crowd a rack."""
+        """Drop a partition's excess replicas. With `spread`, also drop replicas that needlessly
+        share a rack.
+        """
         replicas, was = self.replicas[place], self._partitions[place]
         rack_count = min(was.replication_factor, len({self._racks[b] for b in self._takers}))
 
@@ -86,7 +94,7 @@ class _Layout:
             self._drop(replicas, min(crowded, key=need))
 
     def grow(self, place: TopicPartition) -> None:
-        """Add replicas up to the factor."""
+        """Add replicas to a partition until it reaches its replication factor."""
         replicas, factor = self.replicas[place], self._partitions[place].replication_factor
         while len(replicas) < factor:
             free = [broker for broker in self._takers if broker not in replicas]
@@ -100,14 +108,17 @@ class _Layout:
             self._counts[chosen] += 1
 
     def balance_replicas(self, *, may_copy: bool) -> None:
-        """Move single replicas from the fullest broker to the emptiest that can take one.
+        """Move replicas one at a time from the most loaded broker to the least loaded eligible one.
 
-        Without `may_copy` it only chooses anew where replicas are added, and which are dropped.
+        If `may_copy` is false, this only revises which replicas are added or dropped, and causes no
+        additional copying.
         """
         sizes = Counter(place.topic for place in self.replicas)
 
         def turn(place: TopicPartition, broker: int) -> tuple[bool, float]:
-            """First what is copied anyway, then the same share of every topic."""
+            """Rank replicas that will be copied anyway first, then spread the moves evenly over
+            topics.
+            """
             return broker in self._partitions[place].replicas, place.partition / sizes[place.topic]
 
         held = {
@@ -136,7 +147,10 @@ class _Layout:
             self._counts.update({source: -1, target: 1})
 
     def balance_leaders(self, places: Sequence[TopicPartition]) -> None:
-        """Reorder these partitions' replicas, which copies nothing, to spread the leaderships."""
+        """Reorder the partitions' replicas to balance the preferred leaders.
+
+        This copies no data.
+        """
         leads = Counter(replicas[0] for replicas in self.replicas.values())
         is_changing = True
         while is_changing:
@@ -154,7 +168,9 @@ class _Layout:
     def _take_movable(
         self, held: deque[TopicPartition], source: int, target: int, *, may_copy: bool
     ) -> TopicPartition | None:
-        """Take out the first partition that can go to `target` without losing a rack."""
+        """Remove and return the first partition that can move to `target` without using fewer
+        racks.
+        """
         for _ in range(len(held)):
             place = held.popleft()
             replicas, was = self.replicas[place], self._partitions[place]
@@ -174,7 +190,7 @@ class _Layout:
         return self._counts[broker], self._other.get(broker, 0)
 
     def _neighbours(self, replicas: Iterable[int], broker: int) -> int:
-        """How many of the replicas are in this broker's rack."""
+        """Return how many of the replicas are in the same rack as `broker`."""
         return sum(self._racks[each] == self._racks[broker] for each in replicas)
 
     def _rack_count(self, replicas: Iterable[int]) -> int:

@@ -1,4 +1,4 @@
-"""Moving replicas (KIP-455): a plan, its start, its progress, and waiting for its end."""
+"""Plans, starts, monitors and waits for partition reassignments (KIP-455)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _LONGEST_PAUSE_S: Final = 1.0
 
 
 class Move(NamedTuple):
-    """The replicas of a partition before and after, the preferred leader first."""
+    """The reassignment of one partition: its replicas before and after, preferred leader first."""
 
     place: TopicPartition
     before: list[int]
@@ -28,12 +28,12 @@ class Move(NamedTuple):
 
     @property
     def adding(self) -> list[int]:
-        """The brokers that the partition is copied to."""
+        """The brokers that receive a new replica of the partition."""
         return [broker for broker in self.after if broker not in self.before]
 
 
 class MoveProgress(NamedTuple):
-    """A move that is under way: how much its new replicas have, of how much they need."""
+    """A running reassignment, with the bytes copied so far and the total bytes to copy."""
 
     move: Move
     copied_bytes: int
@@ -41,7 +41,9 @@ class MoveProgress(NamedTuple):
 
 
 class Replicas(NamedTuple):
-    """What plans are made from: the brokers, every partition, and the moves under way."""
+    """The input for planning: the brokers, the state of every partition and running
+    reassignments.
+    """
 
     brokers: list[Broker]
     states: dict[TopicPartition, PartitionInfo]
@@ -49,24 +51,29 @@ class Replicas(NamedTuple):
 
     @property
     def living(self) -> set[int]:
-        """The brokers that are up."""
+        """The ids of the brokers that are not fenced."""
         return {broker.node_id for broker in self.brokers if not broker.is_fenced}
 
     def settled(self, place: TopicPartition) -> list[int]:
-        """The replicas that a partition has when its move, if any, has ended."""
+        """Return the replicas that a partition will have after any running reassignment
+        finishes.
+        """
         move = self.moving.get(place)
         return list(self.states[place].replicas) if move is None else move.after
 
 
 async def look_at_replicas(survey: Survey) -> Replicas:
-    """Raises ClientError, also if the controller does not answer."""
+    """Fetch the brokers, partitions and running reassignments.
+
+    Raises ClientError if the brokers or the controller do not respond.
+    """
     brokers = await list_brokers(survey)
     moving = await list_moves(survey)
     return Replicas(brokers, dict(partition_states(await describe_topics(survey))), moving)
 
 
 async def list_moves(survey: Survey) -> dict[TopicPartition, Move]:
-    """The moves under way. Raises ClientError."""
+    """Return the running reassignments by partition."""
     listing = survey.admin.list_partition_reassignments
     found = await survey.answer(lambda ms: listing(timeout_ms=ms), CONTROLLER)
     return {place: _as_move(place, each) for place, each in sorted(found.items())}
@@ -89,9 +96,11 @@ def plan_moves(
     *,
     balance: bool,
 ) -> list[Move]:
-    """The fewest moves that give partitions these numbers of replicas, on these brokers alone.
+    """Return the fewest reassignments that give the partitions the replication factors in
+    `factors`.
 
-    See `place_replicas`. Raises OperationError.
+    Replicas are placed only on `broker_ids`, as described in `place_replicas`. Raises
+    OperationError if that is impossible.
     """
     racks = {broker.node_id: broker.rack for broker in now.brokers}
     _require_registered(broker_ids, racks)
@@ -115,9 +124,10 @@ def plan_moves(
 def moves_to(
     survey: Survey, now: Replicas, targets: Mapping[TopicPartition, Sequence[int]]
 ) -> list[Move]:
-    """The moves that these replicas take. One that could not end as things are is a gap.
+    """Return the reassignments that give the partitions the target replicas.
 
-    OperationError for a partition or a broker that is not there.
+    A reassignment that cannot finish while a broker is down is omitted and recorded in
+    `survey.gaps`. Raises OperationError for an unknown partition or broker.
     """
     registered, living = {broker.node_id for broker in now.brokers}, now.living
     moves = []
@@ -145,7 +155,7 @@ def _require_registered(broker_ids: Iterable[int], registered: Collection[int]) 
 
 
 def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str | None:
-    """Why a move cannot end before a broker comes back."""
+    """Return the reason why a reassignment cannot finish until a broker returns, or None."""
     if state.leader < 0:
         return "it has no leader to copy from"
     needed = move.adding or ([] if set(move.after) & set(living) else move.after)
@@ -153,14 +163,15 @@ def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str 
     return f"broker {down[0]} is down" if down else None
 
 
-# --- under way
+# --- running reassignments
 
 
 async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
-    """Hand the moves to the controller. Raises ClientError.
+    """Submit reassignments to the controller.
 
-    A move to other brokers that is under way is cancelled first. The controller would count its
-    half-filled replicas among the former ones, and a later cancellation would keep them.
+    If a partition is already being reassigned to different brokers, that reassignment is cancelled
+    first. Otherwise the controller would treat its incomplete replicas as original replicas, and a
+    later cancellation would keep them.
     """
     if targets := {move.place: move.after for move in moves}:
         under_way = [move for place, move in (await list_moves(survey)).items() if place in targets]
@@ -169,13 +180,13 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
 
 
 async def cancel_moves(survey: Survey, moves: Iterable[Move]) -> None:
-    """Give the partitions their former replicas back. Raises ClientError."""
+    """Cancel reassignments, which restores the partitions' original replicas."""
     if places := [move.place for move in moves]:
         await survey.admin.alter_partition_reassignments(dict.fromkeys(places))
 
 
 async def move_progress(survey: Survey, moves: Collection[Move]) -> list[MoveProgress]:
-    """How far these moves are, by the sizes of their replicas on the brokers that tell them."""
+    """Estimate the progress of reassignments from the replica sizes that the brokers report."""
     involved = {broker for move in moves for broker in (*move.before, *move.after)}
     sizes = {
         (place, broker_id): replica.size_bytes
@@ -196,15 +207,15 @@ async def await_moves(
     places: Collection[TopicPartition],
     on_look: Callable[[list[Move]], Awaitable[None]],
 ) -> list[Move]:
-    """Wait until these partitions have moved, and tell `on_look` each time which have not.
+    """Wait for the partitions' reassignments to finish, passing the remaining ones to a callback.
 
-    When all that are left have waited for a dead broker as long as the survey's timeout, they are
-    gaps, and are returned; the controller goes on with them. Raises ClientError.
+    If all remaining reassignments are blocked by a dead broker for the survey's timeout, record
+    them in `survey.gaps` and return them. The controller keeps them running.
     """
     loop = asyncio.get_running_loop()
     wanted, pause_s, advanced_at = set(places), _FIRST_PAUSE_S, loop.time()
     while True:
-        # With the patience of a change, not of a survey: this outlasts a controller's failover.
+        # Use the client's default timeout, which is long enough to survive a controller failover.
         found = await survey.admin.list_partition_reassignments()
         left = [_as_move(place, each) for place, each in sorted(found.items()) if place in wanted]
         await on_look(left)
@@ -229,7 +240,7 @@ async def _obstacles(survey: Survey, moves: Collection[Move]) -> dict[TopicParti
     for move in moves:
         if (state := states.get(move.place)) is None:
             continue
-        # With all copied, the controller may still wait for a replica that was there before.
+        # Even after all data is copied, the controller may wait for one of the original replicas.
         is_copied = set(move.adding) <= set(state.isr)
         if obstacle := _obstacle(move._replace(before=[]) if is_copied else move, state, living):
             found[move.place] = obstacle

@@ -1,4 +1,4 @@
-"""Setting a group's offsets: first a plan with the old and the new ones, then the change."""
+"""Plans and applies a reset of a group's offsets."""
 
 from __future__ import annotations
 
@@ -21,29 +21,31 @@ Offsets = Mapping[TopicPartition, int]
 
 
 class ToTime(NamedTuple):
-    """To the first record from this time on (ms since 1970), or to EARLIEST or LATEST."""
+    """A reset to the first record at or after a time in epoch milliseconds, or to EARLIEST or
+    LATEST.
+    """
 
     timestamp_ms: int
 
 
 class ToOffset(NamedTuple):
-    """To the same offset in every partition."""
+    """A reset to the same offset in every partition."""
 
     offset: int
 
 
 class ShiftBy(NamedTuple):
-    """Forwards, or back if negative."""
+    """A reset that moves each offset forward by `distance`, or back if `distance` is negative."""
 
     distance: int
 
 
 class ToCurrent(NamedTuple):
-    """To what is stored; a partition without an offset goes to its end."""
+    """A reset that keeps the committed offsets. Partitions without one are reset to the log end."""
 
 
 class ToOffsets(NamedTuple):
-    """To offsets that were saved, or that another group has."""
+    """A reset to explicit offsets, such as those from a file or from another group."""
 
     offsets: Offsets
 
@@ -52,7 +54,7 @@ ResetTarget = ToTime | ToOffset | ShiftBy | ToCurrent | ToOffsets
 
 
 class OffsetChange(NamedTuple):
-    """`before` is None if the group has no offset there."""
+    """The planned offset change in one partition. `before` is None if no offset is committed."""
 
     place: TopicPartition
     before: int | None
@@ -60,7 +62,7 @@ class OffsetChange(NamedTuple):
 
 
 class ResetPlan(NamedTuple):
-    """The offsets that a group would get."""
+    """The planned offset changes for one group."""
 
     group_id: str
     changes: list[OffsetChange]
@@ -75,11 +77,14 @@ async def plan_reset(
     *,
     is_share_group: bool = False,
 ) -> ResetPlan:
-    """The new offsets, each within its log; a partition whose leader does not tell is a gap.
+    """Compute a group's new offsets, limited to the range of each log.
 
-    Without `places` it is about those of ToOffsets, else about all that the group has offsets of.
-    `is_share_group` says what a group becomes that is not there yet.
-    Raises OperationError, and ClientError if the group's coordinator does not answer.
+    By default, the plan covers the partitions of a `ToOffsets` target, or else all partitions in
+    which the group has offsets. A partition whose leader does not respond is omitted and recorded
+    in `survey.gaps`. `is_share_group` sets the type of a group that does not exist yet.
+
+    Raises OperationError if the reset is impossible, and ClientError if the group's coordinator
+    does not respond.
     """
     group = await survey.answer(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
@@ -105,7 +110,10 @@ async def plan_reset(
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
-    """Store the offsets; a group that is not there is made. OperationError, ClientError."""
+    """Commit the planned offsets, creating the group if necessary.
+
+    Raises OperationError if the group has members.
+    """
     group = await find_group(admin, plan.group_id)
     if group is not None and group.members:
         raise OperationError(f"{plan.group_id} has members: offsets can be set when they have left")
@@ -122,7 +130,7 @@ async def _still_there(survey: Survey, places: list[TopicPartition]) -> list[Top
 def _aim(
     target: ToOffset | ShiftBy | ToCurrent | ToOffsets, place: TopicPartition, stored: int | None
 ) -> int | None:
-    """None stands for the end of the log."""
+    """Return the requested offset for a partition, or None for the end of the log."""
     if isinstance(target, ToOffset):
         return target.offset
     if isinstance(target, ToOffsets):

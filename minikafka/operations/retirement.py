@@ -1,4 +1,4 @@
-"""Taking a broker out of its cluster for good: first its replicas, then its registration."""
+"""Decommissions a broker by moving its replicas away and then unregistering it."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from minikafka_client import TopicPartition
 def plan_retirement(
     survey: Survey, now: Replicas, broker_id: int, *, allow_fewer_replicas: bool = False
 ) -> list[Move]:
-    """The moves that leave a broker without replicas; other replicas stay where they are.
+    """Return the reassignments that move all replicas off a broker and leave other replicas in
+    place.
 
-    A partition that cannot be copied, such as one whose only replica is on this broker while it is
-    down, is a gap. Raises OperationError.
+    A partition that cannot be copied, for example because its only replica is on a stopped broker,
+    is recorded in `survey.gaps`. Raises OperationError if too few brokers would remain.
     """
     staying = [broker.node_id for broker in now.brokers if broker.node_id != broker_id]
     held = [place for place in now.states if broker_id in now.settled(place)]
@@ -37,9 +38,10 @@ def plan_retirement(
 
 
 async def finish_retirement(survey: Survey, broker_id: int) -> bool:
-    """Unregister the broker if it is stopped; False while it runs, for it would register again.
+    """Unregister a stopped broker and return True.
 
-    OperationError while it holds a replica, also of a topic that was made meanwhile.
+    Return False if the broker is still running, because it would register again. Raises
+    OperationError if the broker still holds a replica, for example of a newly created topic.
     """
     held: list[TopicPartition] = []
 

@@ -1,4 +1,6 @@
-"""Tells a slow cluster from one that lacks a broker: only the second is no use waiting for."""
+"""Distinguishes a slow cluster, which is worth waiting for, from a cluster with an unavailable
+broker.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +13,13 @@ from minikafka.operations.errors import is_unsupported
 from minikafka_client import Admin, ClientError, ClusterDescription
 
 _TIMES_SLOWER: Final = 10
-"""On a slow machine or network a broker has that many times what the first answer took."""
+"""Each broker may take this many times as long as the first response, to allow for slow machines
+and networks.
+"""
 
 
 class Absent(NamedTuple):
-    """The ids of brokers that are fenced, and of those that are silent while another answers."""
+    """The ids of the fenced brokers, and of the brokers that do not respond although others do."""
 
     fenced: frozenset[int]
     silent: frozenset[int]
@@ -24,7 +28,7 @@ class Absent(NamedTuple):
 async def describe_with_fenced(
     admin: Admin, node_id: int | None = None, timeout_ms: float | None = None
 ) -> ClusterDescription:
-    """Before Kafka 4.0 it has only the brokers that are up. Raises ClientError."""
+    """Describe the cluster including its fenced brokers. Versions before Kafka 4.0 omit those."""
     describe = partial(admin.describe_cluster, node_id=node_id, timeout_ms=timeout_ms)
     try:
         return await describe(include_fenced=True)
@@ -35,9 +39,11 @@ async def describe_with_fenced(
 
 
 class RollCall:
-    """Asks every broker, by a client of its own: a late answer holds up all behind it.
+    """Checks which brokers are responding.
 
-    Each has at least `timeout_s`, and a result holds for as long.
+    The check uses a separate client, because a slow response delays all later responses on a
+    connection. Each broker gets at least `timeout_s` to respond, and the result is cached for the
+    same time.
     """
 
     def __init__(self, new_admin: Callable[[], Admin], timeout_s: float = 2.0) -> None:
@@ -48,7 +54,9 @@ class RollCall:
         self._valid_until = 0.0
 
     async def absent(self) -> Absent | None:
-        """None if no broker answers. Those who ask at about the same time share one call."""
+        """Return the unavailable brokers, or None if no broker responds. Concurrent callers share a
+        check.
+        """
         now = asyncio.get_running_loop().time
         async with self._turn:
             if now() >= self._valid_until:

@@ -1,4 +1,4 @@
-"""What fills the disks: the brokers' log directories, and their replicas summed by topic."""
+"""Reports disk usage by log directory and by topic."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ LogDirs = Mapping[int, list[LogDirDescription]]
 
 
 class TopicSize(NamedTuple):
-    """`size_bytes` is of all replicas, `one_copy_bytes` of the largest one of each partition."""
+    """The disk usage of a topic.
+
+    `size_bytes` counts all replicas. `one_copy_bytes` counts only the largest replica of each
+    partition.
+    """
 
     topic: str
     size_bytes: int
@@ -25,7 +29,10 @@ class TopicSize(NamedTuple):
 async def log_dirs(
     survey: Survey, broker_ids: Iterable[int] | None = None
 ) -> dict[int, list[LogDirDescription]]:
-    """The log directories of these brokers, or of all; one that is down is a gap."""
+    """Return the log directories of the given brokers, or of all brokers.
+
+    Brokers that are down are recorded in `survey.gaps`.
+    """
     brokers = await survey.ask("brokers", lambda _: list_brokers(survey)) or []
     fenced = {broker.node_id for broker in brokers if broker.is_fenced}
     wanted = [broker.node_id for broker in brokers] if broker_ids is None else list(broker_ids)
@@ -38,7 +45,7 @@ async def log_dirs(
 
 
 def topic_sizes(directories: LogDirs) -> list[TopicSize]:
-    """The topics that have replicas in these directories, the largest first."""
+    """Return the size of each topic that has replicas in the directories, largest first."""
     topics: dict[str, dict[int, list[int]]] = {}
     for of_broker in directories.values():
         for directory in of_broker:

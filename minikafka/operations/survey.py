@@ -1,4 +1,6 @@
-"""One look at a cluster of which parts may be down: what answers is kept, the rest is named."""
+"""Queries a cluster that may be partly down, keeping the available results and recording
+failures.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +19,21 @@ T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 5.0
 CONTROLLER: Final = -1
-"""In the place of a broker's id, for a question that brokers hand on to the controller."""
+"""A pseudo broker id for requests that brokers forward to the controller."""
 _PATIENCE_S: Final = 60.0
-"""The default of `default.api.timeout.ms`."""
+"""The request timeout while all brokers respond. It is the default of `default.api.timeout.ms`."""
 _AGAIN_S: Final = 0.05
 _AT_ONCE: Final = 32
-"""Questions in flight: enough to hide the round trips, too few to hold up a broker's clients."""
+"""The maximum number of concurrent requests. It is high enough to hide network latency and low
+enough not to delay other clients.
+"""
 
 
 class Gap(NamedTuple):
-    """Something that could not be had, such as `broker 3`, `orders-2` or `group billing`.
+    """A piece of data that could not be fetched, such as `broker 3`, `orders-2` or `group billing`.
 
-    `error` is what the client raised, None if it was not asked because no answer could come.
+    `error` is the client's exception, or None if no request was sent because it could not have
+    succeeded.
     """
 
     subject: str
@@ -40,11 +45,11 @@ class Gap(NamedTuple):
 
 
 class Survey:
-    """Owns the gaps of one look, and which brokers have not answered in it.
+    """Runs the requests of one cluster inspection and records the data that could not be fetched.
 
-    Each question has `timeout_s`. With a `roll_call` that holds only while a broker is absent: a
-    cluster that is merely slow has a minute. A broker that lets its time pass is not asked again,
-    so that it costs that time once, however many questions follow.
+    Each request times out after `timeout_s`. With a `roll_call`, that limit applies only while a
+    broker is unavailable, and a cluster that is merely slow gets one minute. A broker that has
+    timed out is not queried again, so it delays the inspection only once.
     """
 
     def __init__(
@@ -53,24 +58,26 @@ class Survey:
         self.admin = admin
         self.timeout_s = timeout_s
         self.timeout_ms = 1000 * (timeout_s if roll_call is None else _PATIENCE_S)
-        """For calls of the SDK; `answer` may end one sooner."""
+        """The timeout to pass to SDK calls. The `answer` method may cancel a call sooner."""
         self._roll_call = roll_call
         self.silent_brokers: set[int] = set()
         self._gaps: dict[str, Gap] = {}
 
     @property
     def gaps(self) -> list[Gap]:
-        """What is missing so far: each subject once, with its first reason."""
+        """The data that could not be fetched so far, with the first failure reason for each
+        subject.
+        """
         return list(self._gaps.values())
 
     def aside(self) -> Survey:
-        """A survey with gaps of its own, for what the whole can do without."""
+        """Return a survey for optional data, whose failures are not recorded in this survey."""
         other = Survey(self.admin, self.timeout_s, self._roll_call)
         other.silent_brokers = set(self.silent_brokers)
         return other
 
     def miss(self, subject: str, why: str | ClientError) -> None:
-        """Note a gap."""
+        """Record that the data about `subject` could not be fetched, and why."""
         if isinstance(why, str):
             gap = Gap(subject, why)
         else:
@@ -78,12 +85,16 @@ class Survey:
         self._gaps.setdefault(subject, gap)
 
     def note_silence(self, broker_id: int, error: ClientError) -> None:
-        """Ask this broker no more if the error says that it has not answered at all."""
+        """Stop querying a broker if the error shows that the broker did not respond at all."""
         if isinstance(error, Timeout) and not isinstance(error.__cause__, BrokerError):
             self.silent_brokers.add(broker_id)
 
     async def until(self, is_seen: Callable[[], Awaitable[bool]]) -> bool:
-        """Ask again until the answer is yes, or for the timeout: brokers hear of changes late."""
+        """Poll a condition until it is true or the timeout expires, and return whether it became
+        true.
+
+        Use this after a change, because brokers learn about changes with a delay.
+        """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self.timeout_s
         while not await is_seen():
@@ -93,15 +104,19 @@ class Survey:
         return True
 
     async def is_in_vain(self, waited_s: float) -> bool:
-        """Whether it is time to give up on something that any broker may be holding up."""
+        """Return whether to stop waiting, after `waited_s` seconds, for data that may depend on any
+        broker.
+        """
         if waited_s < self.timeout_s:
             return False
         return 1000 * waited_s >= self.timeout_ms or await self._absence(None) is not None
 
     async def answer(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
-        """What `call(timeout_ms)` returns; `of` is who must answer, if that is known.
+        """Return the result of `call(timeout_ms)`. `of` is the id of the broker that must respond,
+        if known.
 
-        Raises ClientError; Timeout also when the roll call shows that no answer will come.
+        Raises ClientError if the call fails. Raises Timeout early if a required broker is found to
+        be unavailable.
         """
         if self._roll_call is None:
             return await call(self.timeout_ms)
@@ -109,7 +124,8 @@ class Survey:
         async def ask() -> T:
             return await call(self.timeout_ms)
 
-        scope = Scope("survey", lambda name, error: None)  # `result` raises it
+        # `Task.result()` below raises any exception.
+        scope = Scope("survey", lambda name, error: None)
         try:
             asking: asyncio.Task[T] = scope.spawn(ask(), "question")
             watching = scope.spawn(self._until_absent(of, self._roll_call.timeout_s), "roll call")
@@ -128,7 +144,9 @@ class Survey:
                 return absence
 
     async def _absence(self, of: int | None) -> str | None:
-        """Who is missing for an answer, while others give theirs."""
+        """Describe the unavailable broker or controller that prevents a response, or return
+        None.
+        """
         absent = None if self._roll_call is None else await self._roll_call.absent()
         if absent is None:
             return None
@@ -142,7 +160,9 @@ class Survey:
     async def ask(
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
-        """As `answer`, but None and a gap in the place of ClientError."""
+        """Return the result of `call(timeout_ms)`. If it raises ClientError, record a gap and
+        return None.
+        """
         try:
             return await self.answer(call, of)
         except ClientError as error:
@@ -156,10 +176,11 @@ class Survey:
         call: Callable[[K, float], Awaitable[T]],
         broker_of: Callable[[K], int | None] = lambda _: None,
     ) -> dict[K, T]:
-        """What `call(item, timeout_ms)` returns, in the order of the items; the others are gaps.
+        """Call `call(item, timeout_ms)` for each item and return the successful results in order.
 
-        Several are asked at once, and one fewer after each timeout: when thousands of them wait
-        for the same dead broker, the whole still ends in the time of a few.
+        Failures are recorded in `gaps`. The calls run concurrently, and each timeout reduces the
+        concurrency by one. Thousands of calls to the same dead broker therefore take only as long
+        as a few.
         """
         wanted = list(dict.fromkeys(items))
         waiting = deque(wanted)
@@ -185,7 +206,10 @@ class Survey:
     async def each_broker(
         self, broker_ids: Iterable[int], call: Callable[[int, float], Awaitable[T]]
     ) -> dict[int, T]:
-        """As `each`, for questions that one broker alone can answer."""
+        """Call `call(broker_id, timeout_ms)` for each broker that has not timed out before.
+
+        Return the successful results by broker id, and record failures in `gaps`.
+        """
         asked = []
         for broker_id in broker_ids:
             if broker_id in self.silent_brokers:

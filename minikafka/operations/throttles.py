@@ -1,6 +1,7 @@
-"""The throttle of a reassignment (KIP-73): a rate on brokers, and on topics whom it applies to.
+"""Sets and removes the replication throttles of partition reassignments (KIP-73).
 
-A throttle that is left behind slows down a follower that must catch up months later.
+A throttle consists of a rate on each broker and a list of throttled replicas on each topic. A
+forgotten throttle can slow down a follower that needs to catch up months later.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ _RATES: Final = ("leader.replication.throttled.rate", "follower.replication.thro
 _ALL: Final = "*"
 
 _Lists = dict[str, set[str]]
-"""A topic's `partition:broker` pairs, by the two configs."""
+"""Maps each of a topic's two throttled-replicas configs to its `partition:broker` pairs."""
 
 
 async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
-    """Limit what each broker sends and fetches for these moves. Raises ClientError."""
+    """Limit the rate at which each broker sends and fetches data for the given reassignments."""
     admin = survey.admin
     for topic, lists in _throttled(moves).items():
         present = await _read(survey, topic, survey.timeout_ms)
@@ -47,11 +48,13 @@ async def remove_throttles(
     places: Collection[TopicPartition] | None = None,
     throttled: Collection[Move] = (),
 ) -> list[str]:
-    """Free these partitions (None: all) unless they move, and with the last of all the brokers.
+    """Remove the throttles of the given partitions, or of all partitions, unless they are still
+    moving.
 
-    `throttled` are moves whose throttle is so new that not every broker may know of it. A topic
-    that is throttled as a whole (`*`) is so by its owner's will, and stays. Returns a sentence for
-    each rate that outlasts its moves. Raises ClientError.
+    When no throttled replica remains, also remove the brokers' rates. `throttled` lists
+    reassignments whose throttles are so recent that some brokers may not report them yet. A topic
+    that is throttled with `*` was configured deliberately and stays unchanged. Return a message for
+    each rate that could not be removed.
     """
     topics = await _read_all(survey, None if places is None else {p.topic for p in places})
     for topic, lists in _throttled(throttled).items():
@@ -86,7 +89,11 @@ async def remove_throttles(
 
 
 async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
-    """Unless they `are_set`, each broker is asked: a topic may have been deleted while it moved."""
+    """Remove the throttle rates from all live brokers, and return a note for each fenced broker.
+
+    If `are_set` is false, first check each broker for a rate. A rate can be left over when a topic
+    was deleted during its reassignment.
+    """
     admin = survey.admin
 
     async def free(broker_id: int, timeout_ms: float) -> None:
@@ -107,13 +114,17 @@ async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
 
 
 def throttled_partitions(topic: str, configs: Mapping[str, str]) -> set[TopicPartition]:
-    """Those that a topic's configs name one by one."""
+    """Return the partitions that a topic's throttled-replicas configs list explicitly."""
     pairs = (pair for key in THROTTLE_KEYS for pair in _pairs(configs.get(key)))
     return {place for pair in pairs if (place := _place(topic, pair)) is not None}
 
 
 def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
-    """Any replica that is there may become the leader; only the new ones are held back."""
+    """Return the replicas to throttle, by topic.
+
+    All existing replicas are throttled as leaders, because any of them may become the leader. Only
+    new replicas are throttled as followers.
+    """
     topics: dict[str, _Lists] = {}
     for move in moves:
         lists = topics.setdefault(move.place.topic, {_LEADERS: set(), _FOLLOWERS: set()})
@@ -123,7 +134,7 @@ def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
 
 
 def _place(topic: str, pair: str) -> TopicPartition | None:
-    """None for `*`."""
+    """Return the partition of a `partition:broker` pair, or None for `*`."""
     partition = pair.partition(":")[0]
     return TopicPartition(topic, int(partition)) if partition.isdecimal() else None
 

@@ -1,4 +1,4 @@
-"""Topics, and the offsets of those of their partitions whose leaders answer."""
+"""Describes topics and fetches partition offsets, tolerating unavailable leaders."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ Topics = Mapping[str, TopicDescription]
 async def describe_topics(
     survey: Survey, names: Iterable[str] | None = None, *, if_exists: bool = False
 ) -> dict[str, TopicDescription]:
-    """These topics, or all with the internal ones. ClientError if no broker answers.
+    """Describe the named topics, or all topics including the internal ones.
 
-    A topic that cannot be described is a gap; with `if_exists` not one that is not there.
+    A topic that cannot be described is recorded in `survey.gaps`, unless it does not exist and
+    `if_exists` is true. Raises ClientError if no broker responds.
     """
     found = {}
     described = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
@@ -39,24 +40,26 @@ async def describe_topics(
 
 
 def partitions_of(topics: Topics) -> list[TopicPartition]:
-    """Every partition of these topics."""
     return [place for place, _ in partition_states(topics)]
 
 
 def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, PartitionInfo]]:
-    """Every partition of these topics, with its leader and replicas."""
+    """Yield every partition of the topics together with its leader and replicas."""
     for name, topic in topics.items():
         for number, state in topic.partitions.items():
             yield TopicPartition(name, number), state
 
 
 def partition_name(place: TopicPartition) -> str:
-    """`orders-2`."""
+    """Format a partition as `topic-number`, such as `orders-2`."""
     return f"{place.topic}-{place.partition}"
 
 
 async def leaders_of(survey: Survey, places: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-    """The leaders that are worth asking; every other partition is a gap."""
+    """Return each partition's leader.
+
+    Partitions without a responsive leader go to `survey.gaps`.
+    """
     wanted = list(places)
     topics = await describe_topics(survey, {place.topic for place in wanted})
     leaders = {}
@@ -82,7 +85,10 @@ async def offsets_at(
     *,
     read_committed: bool = False,
 ) -> dict[TopicPartition, FoundOffset]:
-    """The offsets for a time, or for EARLIEST, LATEST or MAX_TIMESTAMP, as far as they are told."""
+    """Return each partition's offset for a timestamp, or for EARLIEST, LATEST or MAX_TIMESTAMP.
+
+    Partitions whose leaders do not respond are omitted and recorded in `survey.gaps`.
+    """
     try:
         leaders = await leaders_of(survey, places)
     except ClientError as error:
@@ -114,10 +120,13 @@ async def offsets_at(
 async def first_offsets_from(
     survey: Survey, places: Iterable[TopicPartition], timestamp_ms: int
 ) -> dict[TopicPartition, int]:
-    """As `offsets_at`, but with the end of the log where no record is as late as that."""
+    """Return each partition's first offset at or after a timestamp, or its end offset if there is
+    none.
+    """
     found = await offsets_at(survey, places, timestamp_ms)
     if too_late := [place for place, each in found.items() if each.offset < 0]:
-        # The end first, then the time again: a record that arrives in between is not passed over.
+        # Fetch the end offset and then repeat the timestamp lookup, so that a record that arrives
+        # in between is not skipped.
         found |= await offsets_at(survey, too_late, LATEST)
         again = await offsets_at(survey, too_late, timestamp_ms)
         found |= {place: each for place, each in again.items() if each.offset >= 0}

@@ -1,7 +1,7 @@
-"""Transactions as their coordinators know them, and those that hang (KIP-664).
+"""Lists and describes transactions, and finds hanging transactions (KIP-664).
 
-A transaction hangs in a partition when it is open there and its coordinator knows nothing of it: it
-blocks readers with `read_committed` for ever, and keeps the log from being compacted.
+A transaction is hanging if it is open in a partition but unknown to its coordinator. It blocks
+`read_committed` consumers indefinitely and prevents log compaction.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ async def list_transactions(
     running_longer_than_ms: int | None = None,
     id_pattern: str | None = None,
 ) -> list[TransactionListing]:
-    """As `Admin.list_transactions`, of the coordinators that answer."""
+    """List the transactions of all responding coordinators. See `Admin.list_transactions` for the
+    filters.
+    """
 
     async def ask(broker_id: int, timeout_ms: float) -> list[TransactionListing]:
         return await survey.admin.list_transactions(
@@ -47,7 +49,10 @@ async def list_transactions(
 async def describe_transactions(
     survey: Survey, ids: Iterable[str], *, if_exists: bool = False
 ) -> list[TransactionDescription]:
-    """Those whose coordinators answer; with `if_exists` one that is not there is no gap."""
+    """Describe the transactions whose coordinators respond, and record the others in `survey.gaps`.
+
+    If `if_exists` is true, unknown transactional ids are ignored.
+    """
 
     async def ask(transactional_id: str, timeout_ms: float) -> TransactionDescription | None:
         try:
@@ -64,10 +69,11 @@ async def describe_transactions(
 async def find_hanging(
     survey: Survey, places: Iterable[TopicPartition], silent_since_ms: int
 ) -> list[tuple[TopicPartition, ProducerDescription]]:
-    """The producers whose transactions hang, with no record since that time. Raises ClientError.
+    """Return the producers that have a hanging transaction and have not written since
+    `silent_since_ms`.
 
-    While a coordinator is missing, an open transaction may be one of its own, which must not be
-    aborted: then each suspect is a gap.
+    If a coordinator is unavailable, an open transaction might belong to it and must not be aborted.
+    In that case, the candidates are recorded in `survey.gaps` and not returned.
     """
     leaders = await leaders_of(survey, places)
     producers = await survey.each(

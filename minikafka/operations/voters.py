@@ -1,4 +1,7 @@
-"""Who votes in the metadata quorum (KIP-853), by node id: the quorum knows the directory ids."""
+"""Adds and removes voters of the metadata quorum (KIP-853).
+
+Callers give only node ids. The directory ids are looked up in the quorum's description.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +19,10 @@ _KRAFT_VERSION: Final = "kraft.version"
 
 
 async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[str, int]]) -> UUID:
-    """Let a running controller vote; returns its directory id. OperationError, ClientError.
+    """Add a running controller to the voters and return its directory id.
 
-    `listeners` has host and port of its controller listeners, by their names.
+    `listeners` maps the name of each controller listener to its host and port. Raises
+    OperationError if the node is already a voter or is not replicating the metadata log.
     """
     quorum = await _dynamic_quorum(survey)
     if _newest(quorum.voters, node_id) is not None:
@@ -45,10 +49,11 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
 
 
 async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplica, list[int]]:
-    """The voter, and the ids of those that stay. OperationError, ClientError.
+    """Check that a voter can be removed, and return the voter and the ids of the remaining voters.
 
-    The new set decides from the moment that it is written, so a majority of it must be up:
-    else the quorum would stand still, and could not even take the removal back.
+    The new voter set takes effect as soon as it is written, so a majority of it must be running.
+    Otherwise the quorum would stall and could not even undo the removal. Raises OperationError if
+    the removal is not safe.
     """
     quorum = await _dynamic_quorum(survey)
     voter = _newest(quorum.voters, node_id)
@@ -60,7 +65,8 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
     behind: list[int] = []
 
     async def has_majority() -> bool:
-        # Only who fetches after this look began is alive; one that has just died looks well.
+        # A voter that just died still looks healthy, so count only voters that have fetched since
+        # this check began.
         now = await describe_quorum(survey)
         began_ms = max(each.last_fetch_ms for each in quorum.voters)
         alive = {each.replica_id for each in now.voters if each.last_fetch_ms >= began_ms}
@@ -87,7 +93,10 @@ async def _dynamic_quorum(survey: Survey) -> QuorumDescription:
 
 
 def _newest(replicas: list[QuorumReplica], node_id: int) -> QuorumReplica | None:
-    """A node whose disk was replaced is listed with its former directory too, for some minutes."""
+    """Return the quorum entry of a node that fetched most recently, or None.
+
+    After a disk replacement, a node is also listed with its old directory id for a few minutes.
+    """
     found = [each for each in replicas if each.replica_id == node_id]
     return max(found, key=lambda each: each.last_fetch_ms, default=None)
 

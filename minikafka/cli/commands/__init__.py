@@ -1,5 +1,5 @@
-"""One package for each command.
+"""The subcommands of `minikafka`, one package each.
 
-Its `arguments` has `parser()` and imports nothing of the SDK, so that `--help` answers at once; its
-`command` has `run(options)`, which returns the exit code.
+In each package, the `arguments` module defines `parser()`. That module does not import the SDK, so
+`--help` is fast. The `command` module defines `run(options)`, which returns the exit status.
 """

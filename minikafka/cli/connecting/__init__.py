@@ -1,1 +1,1 @@
-"""From `-b`, `-X` and `-F` to a connected client, and from its errors to an exit code."""
+"""Creates clients from the `-b`, `-X` and `-F` options and maps client errors to exit statuses."""

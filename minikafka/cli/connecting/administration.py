@@ -1,4 +1,4 @@
-"""What all admin tools do: connect, run the subcommand, print the result."""
+"""Shared code for admin commands, which connect to a cluster, run an action and report failures."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SurveyAction = Callable[[Survey, Namespace], Awaitable[None]]
 
 
 def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
-    """Run the action that was asked for."""
+    """Connect an admin client, run the selected action and return its exit status."""
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
 
@@ -35,7 +35,10 @@ def run_admin(options: Namespace, actions: Mapping[str, Action]) -> int:
 
 
 def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
-    """Run an action that shows what it can get. IncompleteError names the rest."""
+    """Run the selected action, allowing it to print partial results when brokers are unavailable.
+
+    Raises IncompleteError afterwards if any information could not be fetched.
+    """
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
 
@@ -57,14 +60,19 @@ def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
 
 
 def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
-    """One that gives up early only on absent brokers; `default.api.timeout.ms` holds for all."""
+    """Create a `Survey` that stops waiting early only for brokers that are down.
+
+    If the user set `default.api.timeout.ms`, that timeout applies to every request instead.
+    """
     if "api_timeout_ms" in arguments:
         return Survey(admin, arguments["api_timeout_ms"] / 1000)
     return Survey(admin, roll_call=RollCall(lambda: Admin(bootstrap, **admin_arguments(arguments))))
 
 
 def gap_lines(gaps: Iterable[Gap]) -> list[str]:
-    """A line for each reason, with what is missing for it."""
+    """Return one line per failure reason, listing the items that could not be fetched for that
+    reason.
+    """
     subjects: dict[str, list[str]] = {}
     for gap in gaps:
         subjects.setdefault(gap.reason, []).append(gap.subject)
@@ -72,7 +80,7 @@ def gap_lines(gaps: Iterable[Gap]) -> list[str]:
 
 
 def key_values(words: Iterable[str], option: str) -> dict[str, str]:
-    """`key=value` words. UsageError."""
+    """Parse `key=value` arguments into a dictionary. Raises UsageError for a malformed argument."""
     found = {}
     for word in words:
         key, equals, value = word.partition("=")
@@ -83,7 +91,7 @@ def key_values(words: Iterable[str], option: str) -> dict[str, str]:
 
 
 async def require_broker(survey: Survey, broker_id: int) -> Broker:
-    """ToolError when there is no such broker."""
+    """Return the broker with the given id. Raises ToolError if there is no such broker."""
     brokers = {broker.node_id: broker for broker in await list_brokers(survey)}
     if broker_id not in brokers:
         raise ToolError(f"there is no broker {broker_id}; there are {', '.join(map(str, brokers))}")

@@ -1,4 +1,4 @@
-"""The options that every tool has that talks to a cluster."""
+"""Command-line options shared by all commands that connect to a cluster."""
 
 from __future__ import annotations
 
@@ -11,13 +11,15 @@ _DEFAULT: Final = "localhost:9092"
 
 
 class DefaultBootstrap(str):
-    """The value of `-b` when it is not given; a properties file overrides only this."""
+    """Marks the default value of `-b`. A properties file overrides the default but not an explicit
+    `-b`.
+    """
 
     __slots__ = ()
 
 
 def add_connection(parser: ArgumentParser) -> None:
-    """`-b`, `-X` and `-F`."""
+    """Add the `-b`, `-X` and `-F` options to a parser."""
     default = os.environ.get(BOOTSTRAP_VARIABLE, _DEFAULT)
     parser.add_argument(
         "-b",
@@ -30,7 +32,7 @@ def add_connection(parser: ArgumentParser) -> None:
 
 
 def add_client_settings(parser: ArgumentParser) -> None:
-    """`-X` and `-F`."""
+    """Add the `-X` and `-F` options to a parser."""
     parser.add_argument(
         "-X",
         "--config",
@@ -49,13 +51,13 @@ def add_client_settings(parser: ArgumentParser) -> None:
 
 
 def add_admin_connection(parser: ArgumentParser) -> None:
-    """`-b`, `-X`, `-F` and `--json`."""
+    """Add the `-b`, `-X`, `-F` and `--json` options to a parser."""
     add_connection(parser)
     parser.add_argument("--json", action="store_true", help="print one JSON document")
 
 
 def add_regex(parser: ArgumentParser, *letters: str) -> None:
-    """`--regex`, without which a name is never a pattern."""
+    """Add the `--regex` option. Without that option, names are never treated as patterns."""
     parser.add_argument(
         *letters,
         "--regex",
@@ -65,5 +67,5 @@ def add_regex(parser: ArgumentParser, *letters: str) -> None:
 
 
 def add_yes(parser: ArgumentParser) -> None:
-    """`--yes`, of commands that ask a person before they destroy something."""
+    """Add the `--yes` option, which skips the confirmation prompt of a destructive command."""
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask")

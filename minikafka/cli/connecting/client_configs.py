@@ -1,7 +1,7 @@
-"""`-X key=value` and `-F FILE`: settings of Kafka's clients as the SDK's arguments.
+"""Converts Kafka client settings from `-X key=value` and `-F FILE` into SDK keyword arguments.
 
-librdkafka's names are taken where they differ from Java's. A key that means nothing here is
-refused after `-X`; in a file, which other tools read too, it is skipped with a warning.
+Both the Java and the librdkafka names are accepted. An unknown key is an error with `-X`. In a file
+it only causes a warning, because other tools may read the same file.
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ _Table = Mapping[str, tuple[str, _Parse]]
 
 
 def configured_arguments(options: Namespace, table: _Table) -> Arguments:
-    """The SDK's arguments from the properties file, overridden by `-b` and `-X`. UsageError."""
+    """Return the SDK arguments from the properties file, overridden by `-b` and `-X`.
+
+    Raises UsageError if the file or a setting is invalid.
+    """
     found = {} if options.command_config is None else _from_file(options.command_config, table)
     if not isinstance(options.bootstrap_server, DefaultBootstrap):
         found.pop("bootstrap", None)
@@ -37,7 +40,7 @@ def configured_arguments(options: Namespace, table: _Table) -> Arguments:
 
 
 def admin_arguments(arguments: Arguments) -> Arguments:
-    """Those of a consumer's arguments that an admin client beside it takes."""
+    """Return the subset of a consumer's arguments that an admin client also accepts."""
     names = {name for name, _ in ADMIN.values()} | SECURITY_ARGUMENTS
     return {name: value for name, value in arguments.items() if name in names}
 
@@ -60,7 +63,9 @@ def _from_file(path: str, table: _Table) -> Arguments:
 
 
 def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
-    """The SDK's arguments for `key=value` words. UsageError for other keys and bad values."""
+    """Convert `key=value` strings to SDK arguments. Raises UsageError for unknown keys or bad
+    values.
+    """
     found: Arguments = {}
     security = {}
     for word in words:

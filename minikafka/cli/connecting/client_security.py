@@ -1,4 +1,4 @@
-"""The TLS and SASL settings of Java's clients and librdkafka, as the SDK's arguments."""
+"""Converts the TLS and SASL settings of the Java client and librdkafka into SDK arguments."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -16,12 +16,12 @@ _JAVA_LOGIN: Final = ("sasl.jaas.config", "sasl.login.callback.handler.class")
 
 
 def is_security_key(key: str) -> bool:
-    """Whether `security_arguments` is in charge of the key."""
+    """Return whether a client setting configures TLS or SASL."""
     return key.startswith(("security.", "ssl.", "sasl."))
 
 
 def security_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
-    """The SDK's arguments for these settings. Raises UsageError."""
+    """Convert TLS and SASL settings to SDK arguments. Raises UsageError for invalid settings."""
     ours = dict(settings)
     arguments: dict[str, Any] = {}
     if _TOKEN_URL in ours:
@@ -39,6 +39,7 @@ def _token_file(url: str) -> TokenProvider:
     path = Path(unquote(urlsplit(url).path))
 
     async def read() -> str:
-        return path.read_text()  # noqa: ASYNC240 -- a small local file, once per connection
+        # The file is small and local, and is read once per connection.
+        return path.read_text()  # noqa: ASYNC240
 
     return read

@@ -1,4 +1,4 @@
-"""From the words of a command line to topics, partitions and groups: names, or patterns."""
+"""Resolves names and patterns from the command line to topics, partitions and groups."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from minikafka_client import BrokerError, GroupListing, TopicPartition
 
 
 def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
-    """The names that one of the patterns (RE2) matches as a whole. UsageError."""
+    """Return the names that fully match any of the RE2 patterns. Raises UsageError for a bad
+    pattern.
+    """
     try:
         compiled = [Pattern(pattern) for pattern in patterns]
     except PatternError as error:
@@ -21,16 +23,20 @@ def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
 
 
 def among(names: Iterable[str], words: Sequence[str], *, regex: bool) -> list[str]:
-    """The names that the words name or match; all without words. UsageError."""
+    """Return the names that equal one of `words`, or that match one of them if `regex` is true.
+
+    Return all names if `words` is empty.
+    """
     if regex and words:
         return matching(names, words)
     return [name for name in names if not words or name in words]
 
 
 async def topics_named(survey: Survey, words: Sequence[str], *, regex: bool) -> list[str]:
-    """The words themselves, or the topics that they match; all without words.
+    """Return the topics selected by the given names or patterns, or all topics if none are given.
 
-    Internal topics are only ever meant by name. ToolError if patterns match nothing.
+    Internal topics are included only if they are named literally. Raises ToolError if the patterns
+    match no topic.
     """
     if words and not regex:
         return list(words)
@@ -39,7 +45,7 @@ async def topics_named(survey: Survey, words: Sequence[str], *, regex: bool) -> 
 
 
 async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[GroupListing]:
-    """ToolError if there is none."""
+    """Return the groups that match any of the patterns. Raises ToolError if no group matches."""
     there = {each.group_id: each for each in await list_groups(survey)}
     return [there[name] for name in _some(matching(there, patterns), "group", patterns)]
 
@@ -47,7 +53,10 @@ async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[Group
 async def places_named(
     survey: Survey, words: Sequence[str], *, regex: bool = False
 ) -> list[TopicPartition]:
-    """The partitions of `TOPIC`, `TOPIC:1,2` or patterns, each once. BrokerError, ToolError."""
+    """Return the distinct partitions selected by `TOPIC`, `TOPIC:1,2` or pattern arguments.
+
+    Raises BrokerError for an unknown topic and ToolError for an invalid argument.
+    """
     if regex:
         names = await topics_named(survey, words, regex=True)
         return partitions_of(await describe_topics(survey, names))

@@ -1,4 +1,7 @@
-"""Runs a tool's coroutine: signals cancel it, so that clients close in order; errors get a code."""
+"""Runs a command's coroutine and converts client errors to command errors.
+
+SIGINT and SIGTERM cancel the coroutine, so that its clients close cleanly.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,9 @@ from minikafka.runtime.printable import printable
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _SOON_OVER_S = 1.0
-"""Most tools end within this; one that goes on shall outlive an upgrade of what it may need."""
+"""After this long, a command preloads the modules that it may need later, so that upgrading the
+package cannot break it. Most commands finish sooner.
+"""
 _REPEATED_AFTER_S = 5.0
 
 
@@ -35,7 +40,9 @@ class _OneLine(logging.Formatter):
 
 
 class _Once(logging.Filter):
-    """A tool may have several clients, and each warns of the same broker."""
+    """A logging filter that drops repeated messages. A command may have several clients that all
+    warn about the same broker.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -51,7 +58,10 @@ class _Once(logging.Filter):
 
 @asynccontextmanager
 async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
-    """Start the client and close it afterwards. ToolError when nobody answers."""
+    """Start a client and close it after the `with` block.
+
+    Raises ToolError if no broker responds.
+    """
     try:
         await client.start()
     except (NotConnected, Timeout) as error:
@@ -63,8 +73,12 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
 
 
 def run_async(work: Coroutine[Any, Any, int]) -> int:
-    """The exit code; 128 + signal after SIGINT and SIGTERM. ToolError for what a client raises."""
-    # What the client warns of while it goes on trying, such as a broker that cannot be reached.
+    """Run a coroutine and return its exit status, or 128 plus the signal number if interrupted.
+
+    Client errors are raised as ToolError.
+    """
+    # Print the warnings that a client logs while it retries, for example about an unreachable
+    # broker.
     handler = logging.StreamHandler()
     handler.setFormatter(_OneLine("minikafka: %(message)s"))
     handler.addFilter(_Once())

@@ -1,1 +1,1 @@
-"""How users write records, times and escapes, and how the commands write them back."""
+"""Parses and formats records, times, escape sequences and partition files for the commands."""

@@ -1,4 +1,4 @@
-"""Backslash escapes in what users give as delimiters and formats."""
+"""Decodes backslash escapes in the delimiters and format strings that users give."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ _LETTERS: Final = {"n": b"\n", "r": b"\r", "t": b"\t", "0": b"\0", "\\": b"\\"}
 
 
 def unescape(text: str) -> bytes:
-    r"""`\n \r \t \0 \\ \xHH` as bytes, all else as UTF-8. UsageError for other escapes."""
+    r"""Encode text as UTF-8, replacing the escapes `\n \r \t \0 \\ \xHH` with their bytes.
+
+    Raises UsageError for any other escape.
+    """
     out = bytearray()
     rest = iter(text)
     for letter in rest:

@@ -1,11 +1,12 @@
-"""Files that say something of each of some partitions, in the forms of Kafka's tools and rpk.
+"""Reads files with per-partition replicas or offsets, in the formats of Kafka's tools and rpk.
 
-| what | form |
+| Content | Format |
 |---|---|
 | replicas | `{"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}` |
-| offsets | the same with `"offset": 5`; or lines of `[group,]topic,partition,offset` |
+| offsets | the same with `"offset": 5`, or lines of `[group,]topic,partition,offset` |
 
-Commas may be semicolons, tabs or blanks. A file that is wrong anywhere is refused as a whole.
+Columns may be separated by commas, semicolons, tabs or spaces. A single error causes the whole file
+to be rejected.
 """
 
 from __future__ import annotations
@@ -26,18 +27,24 @@ from minikafka_client import TopicPartition
 
 T = TypeVar("T")
 _Entry = tuple[str, Any, Any, Any]
-"""Where it stands in the file, topic, partition, value."""
+"""An unvalidated entry: its location in the file, its topic, its partition and its value."""
 
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 
 
 def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
-    """A plan of `kafka-reassign-partitions`; `-` is stdin. ToolError, OSError."""
+    """Read a plan in the format of `kafka-reassign-partitions`. The path `-` means stdin.
+
+    Raises ToolError or OSError if the file is invalid or unreadable.
+    """
     return _read(path, lambda text: _json_entries(text, "replicas"), _replicas)
 
 
 def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, int]:
-    """Offsets as JSON or lines, of which those of other groups are left out. ToolError, OSError."""
+    """Read offsets from a JSON or delimited text file, skipping lines that belong to other groups.
+
+    Raises ToolError or OSError if the file is invalid or unreadable.
+    """
 
     def entries(text: str) -> Iterable[_Entry]:
         is_json = text.lstrip().startswith(("{", "["))
@@ -47,7 +54,7 @@ def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, in
 
 
 def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> dict[str, Any]:
-    """What the two functions above read, as JSON."""
+    """Build the JSON document that `read_replicas` and `read_offsets` accept."""
     return {
         "version": 1,
         "partitions": [
@@ -123,7 +130,7 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
 
 
 def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
-    """The lines that say something, with their numbers."""
+    """Return the line number and the cells of each line that is neither blank nor a comment."""
     reader = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
     rows = []
     for cells in reader:
@@ -136,7 +143,10 @@ def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
 
 
 def _whole(name: str, value: Any, at_least: int = 0) -> int:
-    """Not `1.23E+11` or `1,234`, which is what a spreadsheet has left of a number."""
+    """Parse an integer.
+
+    Values that a spreadsheet reformatted, like `1.23E+11`, raise ValueError.
+    """
     if not re.fullmatch(r"-?[0-9]{1,18}", str(value)) or int(value) < at_least:
         raise ValueError(f"the {name} is {value!r}, not a whole number from {at_least} on")
     return int(value)

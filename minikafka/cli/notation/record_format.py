@@ -1,7 +1,9 @@
-"""Formats of records in kcat's tokens: what `consume -f` prints, and what `produce -f` takes apart.
+"""Implements the kcat-style format strings of `consume -f` and `produce -f`.
 
-%s value   %S its length   %R its length as a big-endian int32   %t topic     %p partition
-%k key     %K its length   %h headers as name=value,name=value   %o offset    %T timestamp, ms
+The tokens are:
+
+    %s value   %S value length   %R value length as a big-endian int32   %t topic    %p partition
+    %k key     %K key length     %h headers as name=value,name=value     %o offset   %T time in ms
 """
 
 from __future__ import annotations
@@ -31,7 +33,10 @@ _READABLE: Final = {
 
 
 def compile_format(text: str, null: bytes = b"") -> Format:
-    """A function that prints a record. `null` stands for null keys, values and header values."""
+    """Return a function that formats a record.
+
+    Null keys, values and header values print as `null`.
+    """
     pieces = [_piece(part, null) for part in _parts(text)]
 
     def show(record: ConsumerRecord) -> bytes:
@@ -41,10 +46,10 @@ def compile_format(text: str, null: bytes = b"") -> Format:
 
 
 def compile_input(text: str) -> tuple[Callable[[bytes], Line], bytes]:
-    """A function that takes one record apart, and the delimiter behind each record.
+    """Return a function that parses one record, and the delimiter that follows each record.
 
-    The delimiter is what the format ends with. The function raises ValueError for what does not
-    look like the format.
+    The delimiter is the literal text at the end of the format string. The returned function raises
+    ValueError if its input does not match the format.
     """
     parts = _parts(text)
     if not parts or not isinstance(parts[-1], bytes):
@@ -73,12 +78,12 @@ def compile_input(text: str) -> tuple[Callable[[bytes], Line], bytes]:
 
 
 def parse_headers(words: bytes) -> tuple[tuple[str, bytes | None], ...]:
-    """`name=value,name=value`; a name alone has a null value."""
+    """Parse headers in the form `name=value,name=value`. A name without `=` has a null value."""
     return tuple(parse_header(each) for each in words.split(b",") if each)
 
 
 def parse_header(word: bytes) -> tuple[str, bytes | None]:
-    """`name=value`, or a name alone."""
+    """Parse one header in the form `name=value`. A name without `=` has a null value."""
     name, equals, value = word.partition(b"=")
     return name.decode("utf-8", "replace"), value if equals else None
 
@@ -96,7 +101,7 @@ def _line(fields: dict[str, bytes]) -> Line:
 
 
 def _parts(text: str) -> list[bytes | str]:
-    """Literal bytes, and tokens as their letter."""
+    """Split a format string into literal parts, as bytes, and tokens, as single letters."""
     found: list[bytes | str] = []
     literal, position = b"", 0
     for token in _TOKENS.finditer(text):

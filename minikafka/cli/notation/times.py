@@ -1,4 +1,4 @@
-"""Points in time, as every tool takes them."""
+"""Parses the timestamps, dates and relative times that the commands accept."""
 
 from __future__ import annotations
 
@@ -14,12 +14,19 @@ _PART: Final = r"([0-9]+)([wdhms])"
 
 
 def time_ms(text: str, option: str) -> int:
-    """ms since 1970, from such a number or from a date. UsageError."""
+    """Parse a numeric timestamp or a date into milliseconds since the epoch.
+
+    Raises UsageError if the text is neither.
+    """
     return int(text) if text.isdecimal() else date_ms(text, option)
 
 
 def date_ms(text: str, option: str) -> int:
-    """ms since 1970, from 2026-01-31T12:00 (UTC, or +02:00), `now` or `-1h30m`. UsageError."""
+    """Parse a date, `now` or a relative time such as `-1h30m` into milliseconds since the epoch.
+
+    A date such as 2026-01-31T12:00 is in UTC unless it has a suffix such as +02:00. Raises
+    UsageError for invalid text.
+    """
     if text == "now" or re.fullmatch(f"-({_PART})+", text):
         ago_ms = sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_PART, text))
         return max(0, WallClock().now_ms() - ago_ms)
@@ -30,5 +37,5 @@ def date_ms(text: str, option: str) -> int:
         raise UsageError(f"{option}: {text!r} is not {forms}") from None
     if time.tzinfo is None:
         time = time.replace(tzinfo=UTC)
-    # Below zero a broker would read it as one of its words: -1 is the end of the log.
+    # Brokers treat negative timestamps as special values. For example, -1 means the end of the log.
     return max(0, round(time.timestamp() * 1000))

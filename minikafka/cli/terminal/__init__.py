@@ -1,1 +1,1 @@
-"""stdin, stdout and stderr of the commands: tables, progress, questions, pipes."""
+"""Terminal input and output for the commands: tables, progress lines, prompts and pipes."""

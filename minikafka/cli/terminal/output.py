@@ -1,4 +1,4 @@
-"""What admin tools print: a table for people, one JSON document for programs."""
+"""Prints the results of admin commands as tables or as JSON."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Rows = Iterable[Sequence[object]]
 
 
 def print_json(document: Any) -> None:
-    """One document, indented; what a terminal would not show as text is escaped."""
+    """Print an indented JSON document, escaping any unprintable characters."""
     for line in json.dumps(document, indent=2, ensure_ascii=False).split("\n"):
         if not line.isprintable():
             line = "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line)
@@ -21,7 +21,7 @@ def print_json(document: Any) -> None:
 
 
 def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None:
-    """A table, or a list of objects; `columns` has the key in JSON of each title."""
+    """Print rows as a table or as a JSON list. `columns` maps each column title to its JSON key."""
     if as_json:
         print_json([dict(zip(columns.values(), row, strict=True)) for row in rows])
     else:
@@ -29,13 +29,15 @@ def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None
 
 
 def tell(text: str) -> None:
-    """A line for the person, on stderr, behind what was printed so far."""
+    """Print a message to stderr after flushing stdout, so that the output stays in order."""
     sys.stdout.flush()
     sys.stderr.write(printable(text) + "\n")
 
 
 def print_table(titles: Sequence[str], rows: Rows) -> None:
-    """Columns as wide as they need to be, numbers to the right. Nothing at all without rows."""
+    """Print a table with aligned columns and right-aligned numbers. Print nothing if it has no
+    rows.
+    """
     cells = [[_text(cell) for cell in row] for row in rows]
     if not cells:
         return
@@ -50,12 +52,14 @@ def print_table(titles: Sequence[str], rows: Rows) -> None:
 
 
 def joined(numbers: Iterable[int]) -> str:
-    """`1,2,3`."""
+    """Join numbers with commas, as in `1,2,3`."""
     return ",".join(map(str, numbers))
 
 
 def by_topic_text(places: Iterable[tuple[str, int]]) -> str | None:
-    """`orders:0,1 payments:2`; None without any."""
+    """Format partitions grouped by topic, as in `orders:0,1 payments:2`. Return None if there are
+    none.
+    """
     topics: dict[str, list[int]] = {}
     for topic, partition in sorted(places):
         topics.setdefault(topic, []).append(partition)

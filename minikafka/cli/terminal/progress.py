@@ -1,4 +1,4 @@
-"""A progress line on stderr, if that is a terminal."""
+"""Shows a progress line on stderr when stderr is a terminal."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _STEP: Final = 1024
 
 
 class Progress:
-    """Counts records and bytes; time is the loop's."""
+    """Counts records and bytes and displays their rates, using the event loop's clock."""
 
     def __init__(self, *, shown: bool) -> None:
         self.records = 0
@@ -22,7 +22,7 @@ class Progress:
         self._started = self._last = self._loop.time()
 
     def add(self, records: int, size_bytes: int) -> None:
-        """Add to the counts; prints them a few times a second."""
+        """Add to the totals, and refresh the progress line at most four times per second."""
         self.records += records
         self.size_bytes += size_bytes
         if self._shown and (now := self._loop.time()) - self._last >= _EVERY_S:
@@ -44,7 +44,7 @@ class Progress:
 
 
 def size_text(size_bytes: float) -> str:
-    """`512 B`, `1.5 MiB`."""
+    """Format a size in bytes with a binary unit, as in `512 B` or `1.5 MiB`."""
     for unit in _UNITS[:-1]:
         if size_bytes < _STEP:
             return f"{size_bytes:.1f} {unit}" if unit != "B" else f"{size_bytes:.0f} B"

@@ -1,4 +1,4 @@
-"""Asks the person at the terminal before something that cannot be undone. Scripts are not asked."""
+"""Asks for confirmation before irreversible actions. There is no prompt without a terminal."""
 
 from __future__ import annotations
 
@@ -11,19 +11,22 @@ from minikafka.runtime.printable import printable
 
 
 def is_somebody_there() -> bool:
-    """Whether a person can read a question and answer it."""
+    """Return whether both stdin and stderr are terminals, so that the user can answer a prompt."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
 async def confirm(what_happens: str, *, yes: bool) -> None:
-    """Tell what is about to be destroyed, and ask a person unless `yes`. ToolError after a no."""
+    """Describe a destructive action and, on a terminal, ask for confirmation unless `yes` is true.
+
+    Raises ToolError if the user declines.
+    """
     tell(what_happens)
     if not yes and is_somebody_there() and not await is_agreed("Go on?"):
         raise ToolError("nothing was changed")
 
 
 async def is_agreed(question: str) -> bool:
-    """Whether the person says yes; anything else is a no."""
+    """Ask a question and return True only if the user answers "y" or "yes"."""
     sys.stderr.write(f"{printable(question)} [y/N] ")
     sys.stderr.flush()
     async for lines in split_input(sys.stdin.fileno(), b"\n"):

@@ -1,4 +1,4 @@
-"""Notices that whoever reads a pipe has gone, also while there is nothing to write."""
+"""Detects that the reading end of a pipe was closed, even while there is nothing to write."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 
 @asynccontextmanager
 async def until_reader_goes(fd: int) -> AsyncIterator[None]:
-    """Raises BrokenPipeError in the block when `fd` is a pipe that nobody reads any more."""
+    """Interrupt the `with` block with BrokenPipeError when the reader closes the pipe `fd`."""
     if not stat.S_ISFIFO(os.fstat(fd).st_mode):
         yield
         return
@@ -26,7 +26,7 @@ async def until_reader_goes(fd: int) -> AsyncIterator[None]:
         loop.remove_reader(fd)
         task.cancel()
 
-    # Nothing can be read from this end: it is ready only when the other one is closed.
+    # The writing end of a pipe becomes readable only when the reading end is closed.
     loop.add_reader(fd, gone)
     try:
         yield

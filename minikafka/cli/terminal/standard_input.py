@@ -1,4 +1,4 @@
-"""stdin in pieces, without keeping the loop from its connections."""
+"""Reads stdin in chunks without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ _READ_BYTES: Final = 256 * 1024
 
 
 async def split_input(fd: int, delimiter: bytes) -> AsyncIterator[list[bytes]]:
-    """The parts between delimiters, as many at a time as there are; a last one may lack its own.
+    """Read from `fd` and yield lists of the delimited parts that are available so far.
 
-    A delimiter at the end begins no empty part.
+    The last part does not need a delimiter. A delimiter at the end of the input does not produce an
+    empty part.
     """
     rest = b""
     async for chunk in _chunks(fd):
@@ -33,7 +34,7 @@ async def _chunks(fd: int) -> AsyncIterator[bytes]:
             try:
                 loop.add_reader(fd, _wake, turn)
             except PermissionError:
-                watched = False  # a regular file is always ready and cannot be waited for
+                watched = False  # A regular file is always readable and cannot be polled.
         if not watched:
             loop.call_soon(_wake, turn)
         try:

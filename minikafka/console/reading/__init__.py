@@ -1,1 +1,1 @@
-"""Reads records for people: in either direction, in bounded memory, and as text."""
+"""Reads records for display in the console, forwards or backwards and with bounded memory use."""

@@ -1,4 +1,4 @@
-"""A record together with what its batch says about it."""
+"""Decodes batches into entries, each of which combines a record with its batch's metadata."""
 
 from __future__ import annotations
 
@@ -15,12 +15,17 @@ from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredB
 _DECOMPRESSED_MAX_BYTES: Final = 64 << 20
 _RECORDS_AND_HEADERS_MAX: Final = 300_000
 _KEPT_BYTES: Final = 32 << 10
-"""Of a key or value in a list: enough to decode most, so that their beginning can be shown."""
+"""How many bytes of a key or value are kept for a list of records. This is enough to decode most
+values and show a preview.
+"""
 _KEPT_HEADERS: Final = 8
 
 
 class Entry(NamedTuple):
-    """`sizes` are those of the whole key and value; `record` may have only their beginnings."""
+    """A record with its partition and batch header.
+
+    `sizes` holds the full sizes of the key and the value, because `record` may be truncated.
+    """
 
     place: TopicPartition
     record: Record
@@ -30,13 +35,16 @@ class Entry(NamedTuple):
     header_count: int
 
     def contains(self, text: bytes) -> bool:
-        """Whether key, value or a header has this text, given in lower case; ASCII's is ignored."""
+        """Return whether the key, the value or a header contains `text`, ignoring ASCII case.
+
+        `text` must be in lower case.
+        """
         _, _, key, value, headers = self.record
         parts = [key, value, *(part for name, own in headers for part in (name.encode(), own))]
         return self.kind != "marker" and any(part and text in part.lower() for part in parts)
 
     def shortened(self) -> Entry:
-        """As much as a list needs."""
+        """Return a copy whose key, value and headers are truncated for display in a list."""
         offset, timestamp, key, value, headers = self.record
         kept = tuple((name[:100], own and own[:100]) for name, own in headers[:_KEPT_HEADERS])
         key, value = key and key[:_KEPT_BYTES], value and value[:_KEPT_BYTES]
@@ -46,7 +54,11 @@ class Entry(NamedTuple):
 def entries_of(
     place: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
 ) -> Iterator[Entry]:
-    """Raises CorruptData, also if the batch is too large or its codec is not installed."""
+    """Yield an entry for each record in a batch.
+
+    Raises CorruptData if the batch is corrupt or too large, or if its compression codec is not
+    installed.
+    """
     try:
         records = decode_records(
             batch.data, _DECOMPRESSED_MAX_BYTES, limit_count=_RECORDS_AND_HEADERS_MAX
@@ -60,7 +72,10 @@ def entries_of(
 
 
 async def read_entry(admin: Admin, place: TopicPartition, offset: int) -> Entry:
-    """The whole record at this offset. Raises Refusal, ClientError."""
+    """Fetch the complete record at an offset.
+
+    Raises Refusal if there is no such record, and ClientError if the fetch fails.
+    """
     try:
         batches = await admin.read_batches(place, offset, max_bytes=1)
     except BrokerError as error:

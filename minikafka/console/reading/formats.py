@@ -1,4 +1,8 @@
-"""Bytes as text for people. What does not fit its format falls back by itself, with the reason."""
+"""Converts keys, values and headers to readable text.
+
+Data that does not match the requested format is shown as text or hex, with a note that explains
+why.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,9 @@ from minikafka_client.serializers import SerializationContext
 
 _NUMBERS: Final = {"int32": ">i", "int64": ">q", "double": ">d"}
 FORMATS: Final = ("", "text", "json", "hex", "registry", *_NUMBERS)
-"""The empty one detects text and JSON, and the framing of a registry if there is one."""
+"""The display formats. The empty string selects automatic detection of text, JSON and, if a schema
+registry is configured, the registry's wire format.
+"""
 
 _HEADERS_SHOWN: Final = 100
 _HEADER_CHARACTERS: Final = 1000
@@ -33,7 +39,9 @@ _MARKERS: Final[dict[int, str]] = {
 
 
 class Presenter:
-    """Describes the records of one request; keys and values get at most `characters` each."""
+    """Formats the records of one request. Each key and value is cut off after `characters`
+    characters.
+    """
 
     def __init__(
         self,
@@ -49,7 +57,7 @@ class Presenter:
         self._headers_format = headers_format
 
     async def describe(self, entry: Entry) -> Json:
-        """For the page."""
+        """Return the JSON description of a record for the web page."""
         record, batch = entry.record, entry.batch
         is_marker = entry.kind == "marker"
         return {
@@ -89,7 +97,10 @@ class Presenter:
 
 
 def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) -> Json | None:
-    """`data` in a format; it may be only the beginning of `size_bytes`."""
+    """Render `data` in the requested format.
+
+    If `data` has been truncated, `size_bytes` is its original size.
+    """
     if data is None:
         return None
     size_bytes, note = max(size_bytes, len(data)), ""
@@ -114,7 +125,10 @@ def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) 
 
 
 def indented(document: str, characters: int) -> str:
-    """Valid JSON laid out until it has `characters`. As text: parsing would round numbers."""
+    """Indent a valid JSON document, stopping once the result is longer than `characters`.
+
+    The function works on the text, because parsing the document would round numbers.
+    """
     pieces: list[str] = []
     depth = length = 0
     for token in _JSON_TOKEN.finditer(document):
@@ -131,7 +145,8 @@ def indented(document: str, characters: int) -> str:
 
 def _is_json(text: str) -> bool:
     try:
-        json.loads(text, parse_int=len, parse_float=len, object_pairs_hook=len)  # keeps nothing
+        # The hooks discard the parsed values to save memory.
+        json.loads(text, parse_int=len, parse_float=len, object_pairs_hook=len)
     except (ValueError, RecursionError):
         return False
     return True

@@ -1,4 +1,4 @@
-"""Decodes what was written with a schema registry, whichever kind of schema that was."""
+"""Decodes Avro, Protobuf and JSON Schema data that was written with a schema registry."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from minikafka_client.serializers import SerializationContext
 
 
 class RegistryReader:
-    """For one request. It remembers failures, so that an absent registry is waited for once."""
+    """Decodes the records of one request with a schema registry.
+
+    The reader caches failures, so that the request waits only once for an unreachable registry.
+    """
 
     def __init__(self, registry: SchemaRegistry) -> None:
         self._registry = registry
@@ -24,7 +27,10 @@ class RegistryReader:
     async def decode(
         self, data: bytes, headers: Headers, context: SerializationContext
     ) -> tuple[str, str] | None:
-        """The schema's name and the content as JSON; None without a schema id. ValueError."""
+        """Return a description of the schema and the decoded data as JSON text.
+
+        Return None if the data has no schema id. Raises ValueError if decoding fails.
+        """
         head = dict(headers).get(f"__{context.field}_schema_id") or b""
         if not prefix_of(data := head + data):
             return None
@@ -41,7 +47,8 @@ class RegistryReader:
         except ClientError as error:
             failure = self._failures[None if error.retriable else schema_id] = str(error)
             raise ValueError(failure) from error
-        except Exception as error:  # noqa: BLE001 -- as in the SDK: whatever a decoder raises
+        # As in the SDK, a decoder may raise any exception.
+        except Exception as error:  # noqa: BLE001
             raise ValueError(f"Not decoded with schema {schema_id}: {error}") from None
         return f"{kind.capitalize()}, schema {schema_id}", text
 
@@ -54,8 +61,12 @@ class RegistryReader:
 
 
 def _protobuf_text(payload: bytes) -> str:
-    """Fields by their numbers: their names would take a compiler for the registry's text."""
-    from minikafka_client.schema_registry.message_indexes import read_indexes  # names its extra
+    """Convert a Protobuf message to JSON that is keyed by field number.
+
+    Field names are not available, because they would require compiling the schema.
+    """
+    # If protobuf is missing, this import raises an error that names the extra to install.
+    from minikafka_client.schema_registry.message_indexes import read_indexes
 
     return json.dumps(_fields(read_indexes(payload)[1]), ensure_ascii=False, default=_plain)
 
@@ -77,7 +88,9 @@ def _checked(document: str) -> str:
 
 
 def _plain(value: object) -> str:
-    """For what JSON has no form of: bytes, decimals, dates."""
+    """Convert a value that JSON cannot represent, such as bytes, a decimal or a date, to a
+    string.
+    """
     if not isinstance(value, bytes):
         return str(value)
     text = value.decode(errors="replace")

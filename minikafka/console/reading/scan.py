@@ -1,7 +1,7 @@
-"""Reads several partitions from one end, merged by time, until a page is full.
+"""Reads one page of records from several partitions, forwards or backwards, merged by timestamp.
 
-A log can only be read forwards, and its offsets have holes. So each partition is read by position
-between two known offsets, never by count or until a timeout.
+A log can only be fetched forwards, and its offsets may have gaps. Each partition is therefore read
+between two known offsets, never by record count or until a timeout.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from minikafka_client import ClientError, CorruptData, StoredBatch, TopicPartiti
 
 PAGE_RECORDS: Final = 50
 _KEPT_RECORDS: Final = 400
-"""Of all partitions together, while they wait for their turn."""
+"""The maximum number of records that are buffered for merging, across all partitions."""
 _FETCH_BYTES: Final = 256 << 10
 _PAGE_BYTES: Final = 32 << 20
 _LONGEST_S: Final = 3.0
@@ -27,7 +27,9 @@ _LONGEST_S: Final = 3.0
 
 @dataclass
 class Stretch:
-    """The offsets of a partition, from `start` up to `end`, that have not been handed out."""
+    """The range of a partition's offsets, from `start` up to `end`, that has not been returned
+    yet.
+    """
 
     place: TopicPartition
     start: int
@@ -35,11 +37,11 @@ class Stretch:
 
     @property
     def length(self) -> int:
-        """In offsets."""
+        """The number of offsets in the range."""
         return self.end - self.start
 
     def advance(self, offset: int | None, *, is_forward: bool) -> None:
-        """Leave out what lies before this offset, or from it on when reading backwards."""
+        """Shrink the range to start at `offset`, or to end at `offset` when reading backwards."""
         if offset is not None:
             offset = min(max(offset, self.start), self.end)
             self.start, self.end = (offset, self.end) if is_forward else (self.start, offset)
@@ -47,7 +49,11 @@ class Stretch:
 
 @dataclass
 class _Reader:
-    """`found` waits for its turn; `unread` lies beyond it; `width` is for the next step back."""
+    """The read state of one partition during a scan.
+
+    `found` holds records that are waiting to be merged, and `unread` is the range not yet fetched.
+    `width` is the number of offsets that the next backward fetch covers.
+    """
 
     stretch: Stretch
     unread: Stretch
@@ -56,9 +62,11 @@ class _Reader:
 
 
 class Scan:
-    """One page. It moves the stretches past what it hands out or has searched in vain.
+    """Reads one page of records from the given offset ranges.
 
-    A partition that fails is a gap of the survey, and stays where it was.
+    The scan shrinks each range past the records that it returned or that did not match the search.
+    If a partition cannot be fetched, the failure is recorded in `survey.gaps` and its unread
+    offsets stay in the range.
     """
 
     def __init__(
@@ -75,14 +83,16 @@ class Scan:
         self._until_s = 0.0
 
     async def run(self) -> list[Entry]:
-        """The records, shortened; fewer than a page if its bytes or its time are used up."""
+        """Return one page of truncated records. The page is shorter if the byte or time limit is
+        hit.
+        """
         page: list[Entry] = []
         self._until_s = self._now_s() + _LONGEST_S
         while len(page) < PAGE_RECORDS:
             due = [each for each in self._readers if not each.found and each.unread.length]
             is_spent = self._is_spent()
             if due and is_spent and page and not self._search:
-                break  # what is still to be read may be the next in time
+                break  # An unread record might come next in timestamp order.
             if due and not (self._search and is_spent):
                 for reader in due:
                     await self._fill(reader)
@@ -110,7 +120,7 @@ class Scan:
         stretch.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
-        """One fetch."""
+        """Perform one fetch for a partition and buffer the matching records."""
         unread = reader.unread
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
         try:
@@ -128,7 +138,7 @@ class Scan:
         if self._is_forward:
             await self._take(reader, inside, beyond=reached)
         elif reached < unread.end:
-            # Too wide: what matters lies behind what one fetch brings.
+            # The window was too wide, so the fetch did not reach the records at its end.
             reader.width = max(1, (unread.end - reached) // 2)
         else:
             if 2 * sum(len(each.data) for each in inside) < _FETCH_BYTES:
@@ -137,13 +147,16 @@ class Scan:
             await self._take(reader, inside[::-1], beyond)
 
     async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
-        """Keep the reader's share of what matches; if that is all of it, go on at `beyond`."""
+        """Buffer matching records from the batches until the partition's buffer is full.
+
+        If the batches run out first, the next fetch continues at offset `beyond`.
+        """
         unread, is_forward = reader.unread, self._is_forward
         for batch in batches:
             if self._fills_share(reader, batch):
                 return
             if (header := batch.header).codec:
-                # One fetch can bring a hundred batches, each of which inflates to the limit.
+                # One fetch can return a hundred batches that each decompress to the maximum size.
                 await yield_to_loop()
                 if self._search and self._now_s() > self._until_s:
                     beyond = header.next_offset if is_forward else header.base_offset
@@ -151,7 +164,10 @@ class Scan:
         unread.advance(beyond, is_forward=is_forward)
 
     def _fills_share(self, reader: _Reader, batch: StoredBatch) -> bool:
-        """Keep what matches; returns whether the reader has its share, and then goes on there."""
+        """Buffer the matching records of a batch and return whether the partition's buffer is full.
+
+        If the buffer is full, the next fetch continues after the last buffered record.
+        """
         unread, is_forward = reader.unread, self._is_forward
         try:
             for entry in entries_of(unread.place, batch, is_forward=is_forward):
@@ -162,7 +178,8 @@ class Scan:
                         unread.advance(offset + is_forward, is_forward=is_forward)
                         return True
         except CorruptData as error:
-            # As text: the error's traceback holds the inflated batch.
+            # Store only the text, because the exception's traceback references the decompressed
+            # batch.
             self._survey.miss(partition_name(unread.place), str(error))
         return False
 

@@ -1,1 +1,1 @@
-"""What each page asks for, and the changes that it may make. The shapes are in page/shapes.d.ts."""
+"""The request handlers of the console's API. Their response types are in page/shapes.d.ts."""

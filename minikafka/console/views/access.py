@@ -1,4 +1,4 @@
-"""Users, rights and quotas as rows of text. Of a password the cluster tells only that it is set."""
+"""The request handler that lists SCRAM users, ACLs and quotas. Passwords are never available."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _Rows = list[list[str]]
 
 
 async def _users(admin: Admin) -> _Rows:
-    # Apache Kafka 4.3 never answers a client that lacks the right.
+    # Apache Kafka 4.3 never responds to this request if the client lacks permission.
     users = await admin.describe_scram_credentials(timeout_ms=_USERS_TIMEOUT_MS)
     return [[user, name, str(count)] for user, own in users.items() for name, count in own.items()]
 
@@ -51,7 +51,10 @@ _KINDS: Final = {"users": _users, "rights": _rights, "quotas": _quotas}
 
 
 async def listing(visit: Visit, arguments: Arguments) -> Json:
-    """One page of one kind; `refusal` is the cluster's reason for telling none."""
+    """Return one page of users, ACLs or quotas.
+
+    If the cluster rejects the request, the `refusal` field contains the reason.
+    """
     kind = arguments.choice("kind", _KINDS)
 
     async def ask() -> _Rows:

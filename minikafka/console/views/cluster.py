@@ -1,4 +1,4 @@
-"""The cluster: brokers, quorum, timeline, rates, and what the doctor finds."""
+"""Request handlers for the cluster page: brokers, quorum, timeline, rates and doctor findings."""
 
 from __future__ import annotations
 
@@ -17,14 +17,16 @@ _DOCTOR_TIMEOUT_S: Final = 2.5
 
 
 def keep_history(visit: Visit) -> None:
-    """Let timeline and rates go on, also while a page shows something else."""
+    """Refresh the data for the timeline and the rate charts, even if no open page shows them."""
     visit.readings.peek(visit.topology_question)
     visit.readings.peek(roll_call_question(visit))
     visit.readings.peek(sizes_question(visit))
 
 
 async def overview(visit: Visit, _: Arguments) -> Json:
-    """All that the metadata tells, which is quick however large the cluster is."""
+    """Return the brokers, quorum and timeline. This uses only metadata, so it is fast on any
+    cluster.
+    """
     topology = await visit.topology()
     error = topology.quorum_error
     why = str(error).removeprefix("quorum: ")
@@ -42,7 +44,11 @@ async def overview(visit: Visit, _: Arguments) -> Json:
 
 
 def describe_brokers(visit: Visit, topology: Topology) -> list[Json]:
-    """The controller is the quorum's leader: in its place Metadata names any broker (KIP-590)."""
+    """Return the state, role and replica counts of each broker.
+
+    The active controller is taken from the quorum, because the controller id in a Metadata response
+    names an arbitrary broker (KIP-590).
+    """
     roles = {}
     if (quorum := topology.quorum) is not None:
         roles = {voter.replica_id: "voter" for voter in quorum.voters}
@@ -76,7 +82,7 @@ def _quorum(quorum: QuorumDescription) -> Json:
 
 
 async def rates(visit: Visit, _: Arguments) -> Json:
-    """From the ends and sizes of the logs, which every Kafka tells."""
+    """Return the cluster's record and byte rates, computed from log end offsets and log sizes."""
     sizes = await visit.readings.get(sizes_question(visit))
     return {
         "records": list(visit.history.records.series.points),
@@ -86,9 +92,10 @@ async def rates(visit: Visit, _: Arguments) -> Json:
 
 
 async def health(visit: Visit, _: Arguments) -> Json:
-    """A quick examination after each change in the timeline, until a thorough one is done.
+    """Return the doctor's findings for the cluster.
 
-    That one watches groups for some seconds, to see whether they stand still.
+    After each new timeline event, the result of a quick check is returned until the full check has
+    finished. The full check observes groups for several seconds to detect stalled consumers.
     """
     topology = await visit.topology()
     every_s = max(10, len(topology.partitions) / _EXAMINED_A_SECOND)

@@ -1,4 +1,4 @@
-"""Resetting and deleting a group's offsets, and deleting the group."""
+"""Request handlers that reset or delete a group's offsets, or delete the group."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ async def _places(visit: Visit, topic: str) -> list[TopicPartition]:
 
 
 async def plan(visit: Visit, arguments: Arguments) -> Json:
-    """The old and new offsets of one topic or of all; refused unless all of them are known."""
+    """Return the old and new offsets of a planned reset, for one topic or for all topics.
+
+    The request fails if the offsets of any partition are unavailable.
+    """
     places = await _places(visit, arguments.text("topic")) if arguments.has("topic") else None
     survey = await visit.survey()
     planned = await plan_reset(survey, arguments.text("id"), _target(arguments), places)
@@ -52,7 +55,7 @@ async def plan(visit: Visit, arguments: Arguments) -> Json:
 
 
 async def reset(visit: Visit, arguments: Arguments) -> None:
-    """Store the offsets that a plan has shown, even if the logs have grown since."""
+    """Commit exactly the offsets that the plan showed, even if the logs have grown since then."""
     changes = [
         OffsetChange(
             TopicPartition(move.text("topic"), move.number("partition", most=INT32_MAX)),

@@ -1,4 +1,4 @@
-"""Groups of all kinds: their list, and of one its members, positions, lag and rebalances."""
+"""Request handlers that list groups and show one group's members, offsets, lag and rebalances."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ _OWNED_SHOWN: Final = 24
 
 
 def listing_question(visit: Visit) -> Question[tuple[list[GroupListing], list[str]]]:
-    """All groups by name, and what is missing of them."""
+    """Return the cached query for all groups, sorted by name, and notes about any missing
+    groups.
+    """
 
     async def ask() -> tuple[list[GroupListing], list[str]]:
         survey = await visit.survey()
@@ -44,14 +46,14 @@ async def _listed(visit: Visit, arguments: Arguments) -> tuple[Sequence[GroupLis
 
 
 async def listing(visit: Visit, arguments: Arguments) -> Json:
-    """One page of the groups."""
+    """Return one page of the list of groups."""
     groups, place = await _listed(visit, arguments)
     rows = [{"id": g.group_id, "type": g.group_type or "classic", "state": g.state} for g in groups]
     return {"rows": rows, **place}
 
 
 async def lags(visit: Visit, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Pairs of name and lag, for one page of the list."""
+    """Return the name and total lag of each group on one page of the list."""
     names = tuple(each.group_id for each in (await _listed(visit, arguments))[0])
 
     async def ask() -> tuple[list[tuple[str, str | None]], float]:
@@ -63,7 +65,7 @@ async def lags(visit: Visit, arguments: Arguments) -> list[tuple[str, str | None
 
 
 async def single(visit: Visit, arguments: Arguments) -> Json:
-    """A group with one page of its partitions."""
+    """Return the details of one group, with one page of its partitions."""
     name = arguments.text("id")
     history = visit.history.groups.get(name, GroupHistory)
 
@@ -117,7 +119,10 @@ async def single(visit: Visit, arguments: Arguments) -> Json:
 
 
 async def _listed_type(visit: Visit, name: str) -> str:
-    """Classic and consumer groups are described alike. Empty until the list has the group."""
+    """Return a group's type from the list of groups, or an empty string if it is not listed yet.
+
+    The group's description does not distinguish classic groups from consumer groups.
+    """
     groups, _ = await visit.readings.glance(listing_question(visit)) or ([], [])
     return next((each.group_type or "classic" for each in groups if each.group_id == name), "")
 
@@ -127,7 +132,8 @@ def _member(member: MemberDescription, name: str, standbys: list[Task]) -> Json:
         "id": member.member_id,
         "name": name,
         "client": member.client_id,
-        "host": member.client_host.removeprefix("/"),  # Java's way to write an address
+        # Java formats an address with a leading slash.
+        "host": member.client_host.removeprefix("/"),
         "instance": member.instance_id,
         "owns": [partition_name(each) for each in sorted(member.assignment)[:_OWNED_SHOWN]],
         "ownsCount": len(member.assignment),

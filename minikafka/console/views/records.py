@@ -1,4 +1,4 @@
-"""Records: a page of them, a single one, and either as a file."""
+"""Request handlers that browse, show and download records."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ _WHOLE_CHARACTERS: Final = 50_000
 
 
 async def page(visit: Visit, arguments: Arguments) -> Json:
-    """The next records in the order asked for. Positions are written `partition:offset,…`.
+    """Return the next page of records in the requested order.
 
-    `cursor` goes on where an answer's `next` has stopped, `after` reads only what is newer than an
-    answer's `ends`. `passed` and `left` count offsets, of which not each has a record.
+    Positions have the form `partition:offset,…`. Pass a response's `next` as `cursor` to get the
+    following page, or its `ends` as `after` to get only newer records. `passed` and `left` count
+    offsets, not records.
     """
     topology = await visit.topology()
     places, note = _chosen(topology.topic(arguments.text("name")), arguments)
@@ -68,7 +69,10 @@ async def page(visit: Visit, arguments: Arguments) -> Json:
 async def _origins(
     survey: Survey, places: list[TopicPartition], arguments: Arguments, is_forward: bool
 ) -> dict[TopicPartition, int]:
-    """Where to begin for `time` or `offset`; the record there is included in either direction."""
+    """Return the offset at which to start reading each partition for a `time` or `offset` argument.
+
+    The record at that position is included in either direction.
+    """
     beyond = 0 if is_forward else 1
     if arguments.text("order", "") == "follow":
         return {}
@@ -80,7 +84,10 @@ async def _origins(
 
 
 def _chosen(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], str]:
-    """The partitions of `3,7-9`, or all; and a note if they are too many."""
+    """Return the partitions selected by a list such as `3,7-9`, or all partitions.
+
+    Also return a note for the user if the selection had to be truncated.
+    """
     numbers = sorted(topic.partitions)
     if arguments.text("partitions", "").strip() not in ("", "all"):
         spans = [each.split("-", 1) for each in arguments.text("partitions").split(",")[:100]]
@@ -114,7 +121,10 @@ def _presenter(visit: Visit, arguments: Arguments, characters: int) -> Presenter
 
 
 async def named_entry(visit: Visit, arguments: Arguments) -> Entry:
-    """The whole record at `name`, `partition` and `offset`. Raises Refusal, ClientError."""
+    """Fetch the complete record that the `name`, `partition` and `offset` arguments identify.
+
+    Raises Refusal if there is no such record, and ClientError if the fetch fails.
+    """
     number, offset = arguments.number("partition", most=INT32_MAX), arguments.number("offset")
     return await _entry(visit, TopicPartition(arguments.text("name"), number), offset)
 
@@ -127,13 +137,15 @@ async def _entry(visit: Visit, place: TopicPartition, offset: int) -> Entry:
 
 
 async def single(visit: Visit, arguments: Arguments) -> Json:
-    """One record, cut only where a browser would suffer."""
+    """Return one record, truncating only keys and values that are too large for a browser to
+    show.
+    """
     presenter = _presenter(visit, arguments, _WHOLE_CHARACTERS)
     return await presenter.describe(await named_entry(visit, arguments))
 
 
 async def part(visit: Visit, arguments: Arguments) -> AsyncGenerator[bytes, None]:
-    """The bytes of a key or value."""
+    """Return the raw bytes of a record's key or value as a download."""
 
     async def pieces() -> AsyncGenerator[bytes, None]:
         is_key = arguments.choice("part", ("key", "value")) == "key"
@@ -144,7 +156,10 @@ async def part(visit: Visit, arguments: Arguments) -> AsyncGenerator[bytes, None
 
 
 async def export(visit: Visit, arguments: Arguments) -> AsyncGenerator[bytes, None]:
-    """The records at `places` as `minikafka consume --json` writes them, so without markers."""
+    """Return the records listed in the `places` argument as a download.
+
+    The format is that of `minikafka consume --json`, which omits transaction markers.
+    """
     topic, places = arguments.text("name"), _pairs(arguments, "places")[:_EXPORTED_AT_ONCE]
 
     async def lines() -> AsyncGenerator[bytes, None]:

@@ -1,4 +1,7 @@
-"""Creating, growing, configuring and deleting a topic. What is not given is left to the broker."""
+"""Request handlers that create, expand, configure and delete a topic.
+
+The broker's defaults apply to any value that the request omits.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from minikafka_client import NewTopic, ResourceType
 
 
 async def create(visit: Visit, arguments: Arguments) -> None:
-    """`configs` are lines of name=value."""
+    """Create a topic. The `configs` argument consists of `name=value` lines."""
     topic = NewTopic(
         arguments.text("name"),
         arguments.number_or("partitions", -1, 1, INT32_MAX),
@@ -19,19 +22,19 @@ async def create(visit: Visit, arguments: Arguments) -> None:
 
 
 async def grow(visit: Visit, arguments: Arguments) -> None:
-    """To `partitions` in all."""
+    """Increase a topic's total number of partitions to the `partitions` argument."""
     name, count = arguments.text("name"), arguments.number("partitions", 1, INT32_MAX)
     await (await visit.admin()).create_partitions(name, count)
 
 
 async def configure(visit: Visit, arguments: Arguments) -> None:
-    """Set one config, or with null take it back; the others stay (KIP-339)."""
+    """Set one topic config, or reset it if the value is null. Other configs are kept (KIP-339)."""
     change = {arguments.text("key"): arguments.text_or_null("value")}
     await (await visit.admin()).alter_configs(ResourceType.TOPIC, arguments.text("name"), change)
 
 
 async def delete(visit: Visit, arguments: Arguments) -> None:
-    """Only if `confirm` repeats its name."""
+    """Delete a topic, provided that the `confirm` argument repeats the topic's name."""
     name = arguments.text("name")
     if arguments.text("confirm", "") != name:
         raise Refusal("That is not the topic's name.")

@@ -1,4 +1,6 @@
-"""Topics: their list, and of one its partitions, the groups that read it, and its configs."""
+"""Request handlers that list topics and show one topic's partitions, consumer groups and
+configs.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,9 @@ _Offsets = dict[str, dict[TopicPartition, int]]
 
 
 class _Readership(NamedTuple):
-    """By topic the first groups that have offsets in it, and how many have."""
+    """For each topic, the first few groups with offsets in that topic and the total number of
+    groups.
+    """
 
     first: dict[str, list[GroupListing]]
     counts: Counter[str]
@@ -58,7 +62,7 @@ def _listed(topology: Topology, arguments: Arguments) -> tuple[Sequence[TopicDes
 
 
 async def listing(visit: Visit, arguments: Arguments) -> Json:
-    """One page of the topics."""
+    """Return one page of the list of topics."""
     topics, place = _listed(await visit.topology(), arguments)
     rows = [
         {
@@ -74,7 +78,7 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
 
 
 async def sizes(visit: Visit, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Pairs of name and size: of the topic `name`, or of one page of the list."""
+    """Return (name, size) pairs for the topic `name`, or for the topics on one page of the list."""
     known = (await visit.readings.get(sizes_question(visit))).of_topics
     if arguments.has("name"):
         names = [arguments.text("name")]
@@ -89,12 +93,16 @@ def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPar
 
 
 async def partitions(visit: Visit, arguments: Arguments) -> Json:
-    """One page of a topic's partitions, as they are now. Its groups are not waited for."""
+    """Return the current state of one page of a topic's partitions.
+
+    The offsets of the topic's groups are included only if they are available quickly.
+    """
     topology, name = await visit.topology(), arguments.text("name")
     places, place = _shown(topology.topic(name), arguments)
     known = visit.readings.peek(sizes_question(visit))
     settings = visit.readings.peek(_configs_question(visit, name)) or {}
-    # Before the partitions, or a group would seem to be beyond the high watermark.
+    # Read the group offsets before the partition offsets. Otherwise a group could appear to be past
+    # the high watermark.
     readers = await visit.readings.glance(_readers_question(visit, places))
     rows = await describe_partitions(visit, topology, places, known)
     rate = visit.history.topics.get((name, place["page"]), Rate)
@@ -112,7 +120,9 @@ async def partitions(visit: Visit, arguments: Arguments) -> Json:
 
 
 def _readers_question(visit: Visit, places: list[TopicPartition]) -> Question[Json]:
-    """The positions of a topic's first groups in these partitions."""
+    """Return the cached query for the offsets that a topic's first few groups have in the
+    partitions.
+    """
 
     async def ask() -> Json:
         readership = await visit.readings.get(_readership_question(visit))
@@ -132,7 +142,10 @@ def _readers_question(visit: Visit, places: list[TopicPartition]) -> Question[Js
 
 
 def _readership_question(visit: Visit) -> Question[_Readership]:
-    """Kafka has no way from a topic to its groups but to ask about all of them."""
+    """Return the cached query that finds the groups that consume each topic.
+
+    Kafka has no request for this, so the query fetches the offsets of all groups.
+    """
 
     async def ask() -> _Readership:
         groups, missing = await visit.readings.get(listing_question(visit))
@@ -153,7 +166,7 @@ def _readership_question(visit: Visit) -> Question[_Readership]:
 
 
 async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offsets:
-    """A share group's position is its start offset."""
+    """Return the offsets of each group. For a share group, these are its start offsets."""
     admin = survey.admin
     queues = [each.group_id for each in groups if each.group_type == SHARE]
     others = [each.group_id for each in groups if each.group_type != SHARE]
@@ -179,7 +192,10 @@ def _configs_question(visit: Visit, name: str) -> Question[dict[str, ConfigEntry
 
 
 async def configs(visit: Visit, arguments: Arguments) -> list[Json]:
-    """A topic's own first. `fallback` is the value that one has without the topic's."""
+    """Return a topic's configs, with topic-level overrides first.
+
+    `fallback` is the value that a config would have without the override.
+    """
     name = arguments.text("name")
     (await visit.topology()).topic(name)
     entries = await visit.readings.get(_configs_question(visit, name))

@@ -1,4 +1,4 @@
-"""Open transactions, and which producer holds back the last stable offset of a partition."""
+"""The request handler that shows open transactions and the partitions that they block."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ _PARTITIONS_A_SECOND: Final = 150
 
 
 async def overview(visit: Visit, _: Arguments) -> Json:
-    """All partitions are looked at: no coordinator knows of a hanging transaction (KIP-664)."""
+    """Return the open transactions, and the producers that hold back a last stable offset.
+
+    Every partition is checked, because no coordinator knows about a hanging transaction (KIP-664).
+    """
     topology = await visit.topology()
 
     async def ask() -> Json:

@@ -1,4 +1,4 @@
-"""Writing a record from a form, and sending one again."""
+"""Request handlers that produce a new record or resend an existing one."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ _DELIVERY_TIMEOUT_MS: Final = 15_000
 
 
 async def write(visit: Visit, arguments: Arguments) -> Json:
-    """`keyAs` and `valueAs` say what the texts stand for; headers are lines of name=value."""
+    """Produce a record from the fields of a form.
+
+    `keyAs` and `valueAs` specify how to encode the key and the value. Headers are `name=value`
+    lines.
+    """
     headers = tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
     record = Record(-1, -1, _bytes(arguments, "key"), _bytes(arguments, "value"), headers)
     partition = arguments.number_or("partition", None, most=INT32_MAX)
@@ -23,7 +27,10 @@ async def write(visit: Visit, arguments: Arguments) -> Json:
 
 
 async def resend(visit: Visit, arguments: Arguments) -> Json:
-    """Copy key, value and headers to the topic `to`; in its own topic, to the same partition."""
+    """Copy a record's key, value and headers to the topic `to`.
+
+    A copy to the same topic goes to the same partition.
+    """
     entry, topic = await named_entry(visit, arguments), arguments.text("to")
     if entry.kind == "marker":
         raise Refusal("A marker is the coordinator's, and cannot be sent.")

@@ -1,1 +1,1 @@
-"""Asks the cluster while a page is open, no more often than needed, and remembers what changed."""
+"""Polls the cluster while a console page is open, caches the results and records what changed."""

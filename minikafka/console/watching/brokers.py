@@ -1,4 +1,6 @@
-"""Asks several brokers at once, so that one that hangs does not stop the picture."""
+"""Sends requests to several brokers concurrently, so that one hung broker cannot stall the
+console.
+"""
 
 from __future__ import annotations
 
@@ -16,15 +18,18 @@ _HEAD_START_S: Final = 0.3
 
 
 class BrokerCalls:
-    """Owns which brokers are silent. Such a broker is still asked, but not waited for."""
+    """Sends concurrent requests to brokers and tracks which brokers are unresponsive.
+
+    An unresponsive broker still receives requests, but callers do not wait for its responses.
+    """
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
         self.silent: dict[int, asyncio.Task[Any]] = {}
-        """The call that shows whether the broker answers again."""
+        """For each unresponsive broker, the request that will show whether it has recovered."""
 
     async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
-        """What these brokers answer within a second."""
+        """Call each broker and return the responses that arrive within one second, by broker id."""
         found: dict[int, T] = {}
 
         async def ask(broker: int) -> None:
@@ -46,9 +51,10 @@ class BrokerCalls:
         return dict(found)
 
     async def first(self, ids: Sequence[int], call: Callable[[int], Awaitable[T]]) -> tuple[int, T]:
-        """The first broker that answers, and its answer. Raises the last ClientError.
+        """Return the id and the response of the first broker that responds successfully.
 
-        The others are asked only if the first of `ids` fails or hesitates.
+        The other brokers are called only if the first broker in `ids` fails or is slow. If all
+        calls fail, raises the last ClientError.
         """
         answers: list[tuple[int, T]] = []
         errors: list[ClientError] = []

@@ -1,4 +1,4 @@
-"""What has happened between two topologies, in Kafka's words, and why such things happen."""
+"""Compares two snapshots of the cluster topology and describes each change as a timeline event."""
 
 from __future__ import annotations
 
@@ -38,11 +38,14 @@ _SHRUNK: Final = (
 _EXPANDED: Final = "It has fetched from the leader up to the high watermark."
 
 _Change = tuple[Tone, str, str]
-"""Tone, text with `{}` for the partitions, reason."""
+"""A partition change: its tone, its text with `{}` for the partition names, and its explanation."""
 
 
 def changes_between(old: Topology, new: Topology) -> Iterator[Happening]:
-    """Causes before their effects; partitions to which the same has happened are told together."""
+    """Yield an event for each difference between two topologies, with causes before their effects.
+
+    Partitions with the same change share one event.
+    """
     yield from _of_the_quorum(old, new)
     for broker in sorted(set(old.live) - set(new.live)):
         yield Happening("bad", f"Broker {broker} is fenced.", _FENCED)

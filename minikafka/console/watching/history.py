@@ -1,4 +1,4 @@
-"""What the console remembers of the time in which a page was open. All of it is bounded."""
+"""Bounded in-memory history of rates and events, recorded while a console page is open."""
 
 from __future__ import annotations
 
@@ -21,48 +21,57 @@ _POINT_EVERY_MS: Final = 1900
 _HAPPENINGS: Final = 200
 _HAPPENINGS_SHOWN: Final = 60
 _SUBJECTS: Final = 100_000
-"""Of all happenings together: one of them may name every partition of the cluster."""
+"""The maximum total number of topic and partition names in a timeline. A single event may name
+every partition of the cluster.
+"""
 _GAP_MS: Final = 10_000
-"""So much later than it was due, a reading shows that nobody was watching."""
+"""If a sample is this much later than scheduled, the console assumes that no page was open."""
 
 
 class Recent(Generic[K, V]):
-    """A mapping that drops what was not used for the longest time."""
+    """A mapping of limited size that evicts the least recently used entry."""
 
     def __init__(self, size: int) -> None:
         self._size = size
         self._values: dict[K, V] = {}
 
     def get(self, key: K, make: Callable[[], V]) -> V:
-        """The value of this key, which is made if there is none."""
+        """Return the value for a key, calling `make` to create it if it is missing."""
         value = self._values[key] = self._values.pop(key) if key in self._values else make()
         if len(self._values) > self._size:
             del self._values[next(iter(self._values))]
         return value
 
     def keep(self, is_kept: Callable[[V], bool]) -> None:
-        """Drop all others."""
+        """Remove every entry whose value does not satisfy `is_kept`."""
         self._values = {key: value for key, value in self._values.items() if is_kept(value)}
 
 
 class Series:
-    """Points of (ms since 1970, value); a value of None begins a gap."""
+    """A time series of (milliseconds since the epoch, value) points.
+
+    A value of None marks a gap.
+    """
 
     def __init__(self) -> None:
         self.points: deque[tuple[int, float | None]] = deque(maxlen=_POINTS)
 
     def add(self, at_ms: int, value: float, every_s: float = 0) -> None:
-        """`every_s` is the interval at which it is measured while a page is open."""
+        """Add a point. `every_s` is the normal sampling interval, which is used to detect gaps."""
         points = self.points
         if points and at_ms - points[-1][0] > _GAP_MS + every_s * 1000:
             points.append((points[-1][0], None))
         elif len(points) > 1 and 0 < points[-1][0] - points[-2][0] < _POINT_EVERY_MS:
-            points.pop()  # the last point follows the present until it is far enough
+            # Keep replacing the last point until it is far enough from the previous one.
+            points.pop()
         points.append((at_ms, value))
 
 
 class Rate(Generic[K]):
-    """How fast some counters grow, together, per second. One that is missing adds nothing."""
+    """A time series of the combined per-second growth of a set of counters.
+
+    A counter that is missing from a sample contributes nothing.
+    """
 
     def __init__(self) -> None:
         self.series = Series()
@@ -70,7 +79,7 @@ class Rate(Generic[K]):
         self._counters: Mapping[K, int] = {}
 
     def add(self, at_ms: int, counters: Mapping[K, int], every_s: float = 0) -> None:
-        """As `Series.add`."""
+        """Add a sample of the counters. `every_s` is the normal sampling interval."""
         before, elapsed_ms = self._counters, at_ms - self._at_ms
         if 0 <= elapsed_ms < _POINT_EVERY_MS:
             return
@@ -81,10 +90,10 @@ class Rate(Generic[K]):
 
 
 class Happening(NamedTuple):
-    """A change and its reason.
+    """A timeline event, which describes a change and explains its cause.
 
-    `subjects` names topics or partitions, by topic; they stand for the `{}` in the text. Without
-    any it concerns the whole cluster.
+    `subjects` holds the names of the affected topics or partitions, grouped by topic. These names
+    replace the `{}` in `text`. An event without subjects concerns the whole cluster.
     """
 
     tone: Tone
@@ -93,11 +102,13 @@ class Happening(NamedTuple):
     subjects: Mapping[str, Sequence[str]] = {}
 
     def subject_count(self) -> int:
-        """Of all topics."""
+        """Return the number of topics or partitions that the event affects."""
         return sum(map(len, self.subjects.values()))
 
     def told(self, topic: str | None) -> str:
-        """The text, about one topic or about all; the user's own come before Kafka's."""
+        """Return the event's text for one topic, or for all topics with internal topics listed
+        last.
+        """
         if not self.subjects:
             return self.text
         topics = [topic] if topic else nsmallest(_NAMED, self.subjects, key=_own_first)
@@ -107,7 +118,7 @@ class Happening(NamedTuple):
 
 
 def some_of(names: Sequence[str], count: int = 0) -> str:
-    """As many as an event of a timeline names."""
+    """Format a list of names for a timeline event, showing at most three of them."""
     return wording.some_of(names, _NAMED, count)
 
 
@@ -116,7 +127,7 @@ def _own_first(topic: str) -> tuple[bool, str]:
 
 
 class Timeline:
-    """Happenings with the time at which they were seen; `count` is how many there ever were."""
+    """The most recent events with their observation times. `count` includes discarded events."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -125,7 +136,9 @@ class Timeline:
         self._looked_at_ms: int | None = None
 
     def look(self, at_ms: int, found: Iterable[Happening], every_s: float = 0) -> None:
-        """Add what a look has found, after a gap if the one before it was long ago."""
+        """Add the events found by one poll, preceded by a gap marker if the previous poll was long
+        ago.
+        """
         away_ms = 0 if self._looked_at_ms is None else at_ms - self._looked_at_ms
         self._looked_at_ms = at_ms
         if away_ms > _GAP_MS + every_s * 1000:
@@ -137,7 +150,7 @@ class Timeline:
             self.add(at_ms, happening)
 
     def add(self, at_ms: int, happening: Happening) -> None:
-        """Add one; the oldest make room."""
+        """Add an event, discarding the oldest events if the timeline is full."""
         self.count += 1
         self._subject_count += happening.subject_count()
         entries = self._entries
@@ -146,7 +159,11 @@ class Timeline:
         entries.append((self.count, at_ms, happening))
 
     def shown(self, topic: str | None = None, after: int = 0) -> list[Json]:
-        """The newest first: all or those that concern a topic, since `count` was `after`."""
+        """Return the events as JSON, newest first.
+
+        If `topic` is given, omit events about other topics. Omit events whose number is not greater
+        than `after`.
+        """
         chosen = [
             (number, at_ms, each)
             for number, at_ms, each in reversed(self._entries)

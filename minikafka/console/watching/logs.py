@@ -1,4 +1,4 @@
-"""Where logs end and how large they are."""
+"""Fetches the offsets and sizes of partition logs for the console."""
 
 from __future__ import annotations
 
@@ -15,11 +15,16 @@ from minikafka_client import LogMark, PartitionInfo, TopicPartition
 
 _TIMEOUT_MS: Final = 3000
 _REPLICAS_A_SECOND: Final = 150
-"""Of which brokers are asked the size, and as many for their end. See ADR 46."""
+"""How many replicas per second the console queries for their size, and likewise for their end
+offset. See ADR 46.
+"""
 
 
 class Sizes(NamedTuple):
-    """In bytes; a replica is (broker, partition). What has not been told is left out."""
+    """Log sizes in bytes by replica, by topic and by broker. Unreported sizes are omitted.
+
+    A replica is identified by a (broker id, partition) pair.
+    """
 
     of_replicas: Mapping[tuple[int, TopicPartition], int]
     of_topics: Mapping[str, int]
@@ -30,7 +35,10 @@ class Sizes(NamedTuple):
 def _shares(
     topology: Topology, places: Sequence[TopicPartition], mark: LogMark
 ) -> dict[int, list[TopicPartition]]:
-    """What to ask each living broker: every replica for its log end, else the leader."""
+    """Return the partitions to query on each live broker.
+
+    Every replica is queried for its log end offset. For other offsets, only the leader is queried.
+    """
     shares: dict[int, list[TopicPartition]] = {}
     for place in places:
         partition = topology.partitions[place]
@@ -42,7 +50,10 @@ def _shares(
 async def leaders_marks(
     survey: Survey, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
 ) -> dict[TopicPartition, int]:
-    """A mark other than the log end, of the partitions whose leaders tell it in time."""
+    """Return an offset such as the high watermark for each partition whose leader responds in time.
+
+    `mark` must not be `LOG_END`.
+    """
     shares, ask = _shares(topology, places, mark), survey.admin.list_replica_offsets
     answers = await survey.each_broker(shares, lambda n, ms: ask(n, shares[n], mark, timeout_ms=ms))
     return {place: offset for told in answers.values() for place, offset in told.items()}
@@ -51,7 +62,9 @@ async def leaders_marks(
 async def marks_at_once(
     visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
 ) -> dict[tuple[int, TopicPartition], int]:
-    """A mark by (broker, partition), for a moving picture: a broker that hesitates is left out."""
+    """Return the requested offset by (broker id, partition), omitting brokers that respond
+    slowly.
+    """
     shares, ask = (
         _shares(topology, places, mark),
         (await visit.admin("offsets")).list_replica_offsets,
@@ -63,7 +76,7 @@ async def marks_at_once(
 
 
 def roll_call_question(visit: Visit) -> Question[object]:
-    """Finds out which brokers are silent although they are not fenced."""
+    """Return the cached query that detects brokers that are unresponsive but not fenced."""
 
     async def ask() -> object:
         topology, describe = await visit.topology(), (await visit.admin("offsets")).describe_cluster
@@ -77,9 +90,9 @@ def roll_call_question(visit: Visit) -> Question[object]:
 async def describe_partitions(
     visit: Visit, topology: Topology, places: Sequence[TopicPartition], sizes: Sizes | None
 ) -> list[Json]:
-    """Partitions with all their marks, for the page."""
-    # The later a mark is read, the further it is. So the last stable offset is read after the
-    # high watermark, or it would seem held back; and log ends last, or they would seem short.
+    """Return the leader, replicas and offsets of each partition as JSON for the web page."""
+    # Offsets grow between requests. Read the last stable offset after the high watermark, so that
+    # it does not appear to lag. Read the log end offsets last, so that they do not appear too low.
     order = (LogMark.LOG_START, LogMark.HIGH_WATERMARK, LogMark.LAST_STABLE, LogMark.LOG_END)
     starts, highs, stables, ends = [await marks_at_once(visit, topology, places, m) for m in order]
 
@@ -108,7 +121,9 @@ async def describe_partitions(
 
 
 def sizes_question(visit: Visit) -> Question[Sizes]:
-    """The sizes of all logs. Each answer adds a point to the cluster's rates."""
+    """Return the cached query for all log sizes. Each run adds a point to the cluster's rate
+    charts.
+    """
 
     async def ask() -> Sizes:
         topology, survey = await visit.topology(), await visit.survey("sizes")
@@ -122,7 +137,7 @@ def sizes_question(visit: Visit) -> Question[Sizes]:
             for directory in own
             for place, replica in directory.replicas.items()
         }
-        if directories:  # else the brokers tell no sizes, which is not a growth of 0
+        if directories:  # If no broker reported sizes, the rate is unknown rather than zero.
             visit.history.bytes.add(visit.now_ms(), replicas, every_s)
         brokers = Counter(dict.fromkeys(directories, 0))
         for (broker, _), size_bytes in replicas.items():
@@ -131,6 +146,7 @@ def sizes_question(visit: Visit) -> Question[Sizes]:
         return Sizes(replicas, topics, brokers, every_s)
 
     def good_for_s(sizes: Sizes) -> float:
-        return sizes.every_s if visit.history.records.series.points else 2  # a rate takes two
+        # Poll again soon, because a rate needs two samples.
+        return sizes.every_s if visit.history.records.series.points else 2
 
     return Question("sizes", ask, good_for_s, outlives_changes=True)

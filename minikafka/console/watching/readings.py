@@ -1,4 +1,7 @@
-"""Answers of the cluster that all open pages share. Nothing is asked unless a request wants it."""
+"""A cache of cluster queries that all open pages share.
+
+Queries run only when a request needs them.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +21,15 @@ _KEPT: Final = 64
 _ERROR_KEPT_S: Final = 0.5
 _GLANCE_S: Final = 0.15
 _PATIENCE_S: Final = 0.5
-"""How long a request waits for a new answer if there is an older one."""
+"""How long a request waits for a fresh result if an older result is available."""
 
 
 class Question(NamedTuple, Generic[T]):
-    """`good_for_s` tells how long an answer serves: the dearer it was for the brokers, the longer.
+    """A cacheable query of the cluster.
 
-    One that `outlives_changes` is not asked again just because the user has changed something.
+    `good_for_s` returns how long a result stays valid, which is longer for results that are
+    expensive for the brokers. If `outlives_changes` is true, the result stays cached when the user
+    changes something.
     """
 
     key: Hashable
@@ -43,7 +48,9 @@ class _Reading:
 
 
 class Readings:
-    """Owns the last answer to each recent question, and the task that gets the next."""
+    """Caches the latest result of each recent query and refreshes expired results in the
+    background.
+    """
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
@@ -51,7 +58,10 @@ class Readings:
         self._readings: Recent[Hashable, _Reading] = Recent(_KEPT)
 
     async def get(self, question: Question[T]) -> T:
-        """The answer, or the last one while the cluster is slow. Raises ClientError, Refusal."""
+        """Return the result of a query, or the previous result if the refresh is slow.
+
+        Raises the query's ClientError or Refusal if it failed.
+        """
         reading = self._renewed(question)
         assert reading.task is not None, "it has been asked"
         if not reading.task.done():
@@ -65,12 +75,14 @@ class Readings:
         return value
 
     def peek(self, question: Question[T]) -> T | None:
-        """The last answer, without waiting for the next."""
+        """Return the cached result, or None, without waiting. Start a refresh if the result has
+        expired.
+        """
         value: T | None = self._renewed(question).value
         return value
 
     async def glance(self, question: Question[T]) -> T | None:
-        """The next answer if it comes at once, else the last."""
+        """Wait briefly for a fresh result, then return the latest result or None."""
         reading = self._renewed(question)
         assert reading.task is not None, "it has been asked"
         await asyncio.wait([reading.task], timeout=_GLANCE_S)
@@ -78,7 +90,7 @@ class Readings:
         return value
 
     def forget(self) -> None:
-        """The user has changed something, and wants to see it."""
+        """Drop the cached results that a change by the user may have made stale."""
         self._readings.keep(lambda reading: reading.outlives_changes)
 
     def _renewed(self, question: Question[T]) -> _Reading:

@@ -1,4 +1,4 @@
-"""A group's rebalances step by step, from the differences between two descriptions of it."""
+"""Derives the steps of a group's rebalances from successive descriptions of the group."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ _STATES: Final = {
     "Empty": "It has no members. Its offsets are kept.",
 }
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
-"""In these states the coordinator of a classic group does not tell who owns what."""
+"""In these states, the coordinator of a classic group does not report the members' assignments."""
 _MEMBERS_TOLD: Final = 20
 _ID_CHARACTERS: Final = 6
 
 
 class GroupHistory:
-    """Owns a group's lag over time, its timeline, and what it was last seen as."""
+    """The lag history, the timeline and the last observed state of one group."""
 
     def __init__(self) -> None:
         self.lags = Series()
@@ -35,7 +35,7 @@ class GroupHistory:
         self._owned: dict[str, list[str]] = {}
 
     def look(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
-        """Note what has changed since the last look."""
+        """Add timeline events for the changes since the group was last observed."""
         owned = self._owned
         if group.state not in _WITHOUT_ASSIGNMENTS:
             owned = {m.member_id: list(map(partition_name, m.assignment)) for m in group.members}
@@ -64,7 +64,11 @@ class GroupHistory:
 
 
 def member_names(members: Iterable[MemberDescription]) -> dict[str, str]:
-    """By member id. Most clients have one default client id, so the member id's end is added."""
+    """Return a display name for each member, by member id.
+
+    Many clients use the same default client id, so duplicate names get the end of the member id
+    appended.
+    """
     names = {m.member_id: m.instance_id or m.client_id or m.member_id for m in members}
     counts = Counter(names.values())
     return {

@@ -1,4 +1,4 @@
-"""Who leads what, at one moment: brokers, the quorum, and every partition's leader and ISR."""
+"""A snapshot of the cluster's brokers, its quorum, and each partition's leader and ISR."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ _METADATA_TIMEOUT_MS: Final = 5000
 
 @dataclass(frozen=True)
 class Topology:
-    """As the broker `witness` has it. Without a `quorum`, `quorum_error` says why."""
+    """The cluster's metadata as reported by the broker `witness`.
+
+    If the quorum could not be described, `quorum` is None and `quorum_error` holds the reason.
+    """
 
     witness: int
     cluster_id: str
@@ -39,41 +42,44 @@ class Topology:
 
     @cached_property
     def partitions(self) -> dict[TopicPartition, PartitionInfo]:
-        """Those of all topics."""
+        """The state of every partition of every topic."""
         return dict(partition_states(self.topics))
 
     @cached_property
     def live(self) -> list[int]:
-        """The brokers that are not fenced."""
+        """The ids of the brokers that are not fenced."""
         return [broker.node_id for broker in self.brokers if not broker.is_fenced]
 
     @cached_property
     def replica_counts(self) -> Counter[int]:
-        """By broker."""
+        """The number of replicas on each broker."""
         return Counter(broker for each in self.partitions.values() for broker in each.replicas)
 
     @cached_property
     def leader_counts(self) -> Counter[int]:
-        """By broker; -1 counts the partitions without a leader."""
+        """The number of partitions that each broker leads.
+
+        The key -1 counts leaderless partitions.
+        """
         return Counter(each.leader for each in self.partitions.values())
 
     def topic(self, name: str) -> TopicDescription:
-        """Raises Refusal."""
+        """Return the description of a topic. Raises Refusal if the topic does not exist."""
         if name not in self.topics:
             raise Refusal(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
         return self.topics[name]
 
 
 def is_under_replicated(partition: PartitionInfo) -> bool:
-    """One without a leader is offline instead."""
+    """Return whether a partition has a leader and at least one replica outside the ISR."""
     return partition.leader >= 0 and len(partition.isr) < len(partition.replicas)
 
 
 async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None) -> Topology:
-    """Ask a broker that reaches the controller, and the same as last time if it still does.
+    """Fetch the topology from a broker that can reach the controller, preferably the one used last.
 
-    A broker that is cut off answers too, with old news, and two of them in turn would make leaders
-    seem to change back and forth. Raises ClientError if no broker answers.
+    An isolated broker also responds, but with stale metadata. Alternating between brokers would
+    make leaders appear to change back and forth. Raises ClientError if no broker responds.
     """
     if last is None:
         known = [each.node_id for each in await list_brokers(Survey(admin)) if not each.is_fenced]

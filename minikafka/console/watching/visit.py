@@ -1,4 +1,7 @@
-"""What exists only while a page is open: connections, answers, a scene. History outlasts it."""
+"""Manages the console's session, which holds the connections, cached results and running scene.
+
+A session exists only while a page is open. The history of rates and events outlives it.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,9 @@ from minikafka_client.schema_registry import SchemaRegistry
 logger = logging.getLogger("minikafka.console")
 
 Purpose = Literal["topology", "offsets", "sizes", "doctor", "records", "access", "other"]
-"""A broker answers each connection in order, so what may take long has its own."""
+"""Selects one of the session's admin clients. A broker responds to each connection in order, so
+slow kinds of request use separate clients.
+"""
 
 _CALL_TIMEOUT_MS: Final = 15_000
 _PARTITIONS_A_SECOND: Final = 1500
@@ -34,7 +39,7 @@ _READS_AT_ONCE: Final = 2
 
 
 class History:
-    """Of the cluster, and of the topics and groups that were looked at last."""
+    """The recorded history of the cluster and of the most recently viewed topics and groups."""
 
     def __init__(self) -> None:
         self.topology: Topology | None = None
@@ -46,9 +51,9 @@ class History:
 
 
 class Visit:
-    """Owns the clients and tasks from the first request until no page has asked for a while.
+    """The clients and tasks that the console uses from the first request until it becomes idle.
 
-    What is pushed on `until_the_end` is done before the clients close.
+    Callbacks pushed on `until_the_end` run before the clients are closed.
     """
 
     def __init__(self, options: ConsoleOptions, history: History) -> None:
@@ -59,7 +64,7 @@ class Visit:
         self.readings = Readings(self.scope)
         self.calls = BrokerCalls(self.scope)
         self.reads = asyncio.Semaphore(_READS_AT_ONCE)
-        """Held while records are in memory."""
+        """Limits how many requests hold records in memory at the same time."""
         self.until_the_end = AsyncExitStack()
         url = options.schema_registry
         self.registry = None if url is None else SchemaRegistry(url, timeout_ms=3000, max_lag_ms=0)
@@ -69,13 +74,16 @@ class Visit:
         self.topology_question = Question("topology", self.look, _topology_good_for_s)
 
     def connection(self, client_id: str = "minikafka-console") -> dict[str, Any]:
-        """The options for a client of the SDK."""
+        """Return the keyword arguments for creating an SDK client."""
         given = {"client_id": client_id, "connect_timeout_ms": 4000, **self.options.client}
-        given.pop("api_timeout_ms", None)  # a producer has none
+        given.pop("api_timeout_ms", None)  # A producer does not accept this option.
         return given | {"allow_auto_create_topics": False}
 
     async def admin(self, purpose: Purpose = "other") -> Admin:
-        """A client that is connected. Raises ClientError."""
+        """Return the connected admin client for a purpose.
+
+        Raises ClientError if it cannot connect.
+        """
         if purpose not in self._admins:
             timeout_ms = self.options.client.get("api_timeout_ms", _CALL_TIMEOUT_MS)
             made = Admin(self.options.bootstrap, api_timeout_ms=timeout_ms, **self.connection())
@@ -86,17 +94,24 @@ class Visit:
         return admin
 
     async def survey(self, purpose: Purpose = "other") -> Survey:
-        """For one look with `minikafka.operations`. Raises ClientError."""
+        """Return a new `Survey` for calls to `minikafka.operations`.
+
+        Raises ClientError if it cannot connect.
+        """
         return Survey(await self.admin(purpose))
 
     async def topology(self) -> Topology:
-        """A recent one. Raises ClientError."""
+        """Return the cached topology, refreshing it if necessary. Raises ClientError on failure."""
         return await self.readings.get(self.topology_question)
 
     async def look(self) -> Topology:
-        """The topology now; what has changed goes into the timeline. Raises ClientError."""
+        """Fetch the current topology and add any changes to the timeline.
+
+        Raises ClientError if no broker responds.
+        """
         async with self._looking:
-            last, self._last = self._last, None  # after a failure, begin at the bootstrap servers
+            # If this poll fails, the next one starts from the bootstrap servers.
+            last, self._last = self._last, None
             new = self._last = await read_topology(await self.admin("topology"), self.calls, last)
             old, self.history.topology = self.history.topology, new
             found = () if old is None else changes_between(old, new)
@@ -104,7 +119,7 @@ class Visit:
             return new
 
     async def close(self) -> None:
-        """Afterwards the brokers are asked nothing."""
+        """Run the cleanup callbacks, stop all tasks and close all connections."""
         try:
             await self.until_the_end.aclose()
         finally:
@@ -116,7 +131,9 @@ class Visit:
 
 
 class Visits:
-    """Begins a visit with a request, and ends it when there has been none for `idle_s`."""
+    """Opens a session on the first request and closes it after `idle_s` seconds without
+    requests.
+    """
 
     def __init__(self, options: ConsoleOptions) -> None:
         self._options = options
@@ -129,7 +146,7 @@ class Visits:
 
     @contextmanager
     def join(self) -> Iterator[Visit]:
-        """The visit, for as long as a request takes."""
+        """Yield the current session, and keep it open for the duration of one request."""
         if self._timer is not None:
             self._timer.cancel()
         self._visit = self._visit or Visit(self._options, self._history)
@@ -142,7 +159,7 @@ class Visits:
                 self._timer = asyncio.get_running_loop().call_later(self._options.idle_s, self._end)
 
     async def close(self) -> None:
-        """End the visit now."""
+        """Close the current session immediately."""
         if self._timer is not None:
             self._timer.cancel()
         self._end()
@@ -157,7 +174,7 @@ class Visits:
 
 
 def sentences(gaps: Iterable[Gap]) -> list[str]:
-    """What a page says of the parts that are missing."""
+    """Return sentences that tell the user which data could not be fetched, and why."""
     told = [f"{str(gap).rstrip('.')}." for gap in gaps]
     more = len(told) - _GAPS_TOLD
     return told[:_GAPS_TOLD] + ([f"And {more:,} more."] if more > 0 else [])

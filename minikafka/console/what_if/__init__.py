@@ -1,1 +1,3 @@
-"""Breaks a test cluster on purpose and tells what happens: scenes, stage and director."""
+"""The console's What if page, whose guided scenes inject failures into a test cluster and explain
+the effects.
+"""

@@ -1,4 +1,4 @@
-"""The producers and consumers of a scene, and what they have seen."""
+"""The producers and consumers that a guided scene runs, and the results that they observe."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms"
 
 @dataclass
 class Letter:
-    """A record that a scene follows by name: waiting, acknowledged, refused, and later lost."""
+    """A named record whose progress a scene displays.
+
+    `state` is "waiting", "acknowledged", "refused" or "lost".
+    """
 
     name: str
     acks: Acks
@@ -31,7 +34,7 @@ class Letter:
 
 @dataclass
 class Load:
-    """Counts of records."""
+    """The record counts of a scene's background workload."""
 
     acknowledged: int = 0
     waiting: int = 0
@@ -40,7 +43,7 @@ class Load:
 
 
 class Clients:
-    """Owns the clients of one topic and their tasks, from their making until `close`."""
+    """Creates the clients for a scene's topic and manages them and their tasks until `close`."""
 
     def __init__(self, visit: Visit, topic: str) -> None:
         self.letters: dict[str, Letter] = {}
@@ -53,13 +56,16 @@ class Clients:
         self._groups: list[str] = []
 
     async def producer(self, acks: Acks, **more: Any) -> Producer:
-        """One that is connected."""
+        """Create and connect a producer."""
         options = self._visit.connection(f"acks-{acks}") | _QUICK | more
         made: Producer = Producer(self._visit.options.bootstrap, acks=acks, **options)
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
-        """One that reads the topic from its start; the group's name begins with the topic's."""
+        """Create a consumer that reads the scene's topic from the beginning.
+
+        If `group` is given, it is prefixed with the topic's name.
+        """
         if group is not None:
             group = f"{self._topic}-{group}"
             self._groups += [] if group in self._groups else [group]
@@ -70,7 +76,7 @@ class Clients:
         return await self._open.enter_async_context(made)
 
     def send(self, producer: Producer, acks: Acks, *names: str) -> list[Letter]:
-        """Send a letter of each name, without waiting for its fate."""
+        """Send one tracked record for each name, without waiting for acknowledgements."""
 
         async def deliver(letter: Letter) -> None:
             try:
@@ -85,7 +91,7 @@ class Clients:
         return [self.letters[name] for name in names]
 
     async def read_letters(self) -> None:
-        """From now on a consumer marks the letters that it gets."""
+        """Start a consumer that marks each tracked record as read when it receives it."""
         consumer, self.has_reader = await self.consumer("reader"), True
 
         async def read() -> None:
@@ -96,7 +102,11 @@ class Clients:
         self._spawn(read())
 
     async def start_load(self, partition_count: int) -> Load:
-        """A few records a second with acks=all, to each partition in turn, and a group for them."""
+        """Start a workload that writes a few records per second with acks=all and consumes them in
+        a group.
+
+        The records go to the partitions in round-robin order.
+        """
         load = self.load = Load()
         producer = await self.producer("all", request_timeout_ms=6000, delivery_timeout_ms=30_000)
         consumer = await self.consumer("reader", "readers", auto_commit_ms=500)
@@ -121,7 +131,8 @@ class Clients:
                 try:
                     async for _ in consumer:
                         load.read += 1
-                except ClientError:  # the cluster is being broken: the count shows it
+                # Errors are expected during faults, and the stalled count shows them.
+                except ClientError:
                     await asyncio.sleep(1)
 
         self._spawn(write())
@@ -129,14 +140,14 @@ class Clients:
         return load
 
     async def stop(self) -> None:
-        """No more records are sent or read."""
+        """Cancel the tasks that send and read records."""
         for task in self._tasks:
             task.cancel()
         if self._tasks:
             await asyncio.wait(self._tasks)
 
     async def close(self) -> None:
-        """Leave the groups and delete them. Raises ClientError."""
+        """Close the clients and delete their groups. Raises ClientError if a deletion fails."""
         await self._open.aclose()
         admin = await self._visit.admin()
         for group in self._groups:

@@ -1,4 +1,4 @@
-"""The faults that a scene has begun, and no others: a test may have its own."""
+"""Injects and removes the faults of a guided scene. Faults that a test injected are left alone."""
 
 from __future__ import annotations
 
@@ -33,13 +33,14 @@ HARMS: Final = {
         "its followers it commits nothing: a producer that writes there waits for its timeout.",
     ),
 }
-"""For each way to harm a node: what the node then is, and what that means."""
+"""For each kind of fault, the label for the affected node and an explanation for the user."""
 
 
 class Damage:
-    """Owns the faults, by node or by link; `labels` says what has been done to each node.
+    """Tracks the faults that a scene has injected into nodes and into links between nodes.
 
-    Every method raises ClusterError, and is carried out even if its caller is cancelled.
+    `labels` describes the fault of each affected node. The methods raise ClusterError on failure,
+    and they run to completion even if the caller is cancelled.
     """
 
     def __init__(self, cluster: Cluster, scope: Scope) -> None:
@@ -50,7 +51,9 @@ class Damage:
         self._in_turn = asyncio.Lock()
 
     async def harm(self, node: int, how: str) -> None:
-        """One of `HARMS`, unless the node is harmed already."""
+        """Inject the fault `how`, a key of `HARMS`, into a node, unless the node already has a
+        fault.
+        """
         faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
         begin: Callable[[int], Fault] = {
             "stop": faults.stop,
@@ -63,13 +66,18 @@ class Damage:
             await self._begin(node, lambda: begin(node))
 
     async def hold(self, leader: int, follower: int) -> None:
-        """Nothing passes between these two until `heal((leader, follower))`."""
+        """Block the traffic between a leader and a follower until `heal((leader, follower))` is
+        called.
+        """
         await self._begin(
             (leader, follower), lambda: self._cluster.faults.cut(leader, peers=follower)
         )
 
     async def heal(self, *keys: int | tuple[int, int]) -> None:
-        """End these faults. After the cluster's last one, all replicas are in sync."""
+        """Remove the faults of the given nodes or links.
+
+        When the cluster's last fault is removed, this waits until all replicas are in sync.
+        """
 
         def end() -> None:
             for key in keys:
@@ -82,7 +90,7 @@ class Damage:
         await self._carry_out(end)
 
     async def heal_all(self) -> None:
-        """Also what is just being begun."""
+        """Remove all of the scene's faults, including any that are still being injected."""
         await self._carry_out(lambda: None)
         await self.heal(*self._faults)
 

@@ -1,4 +1,4 @@
-"""Plays one scene at a time, a step whenever a page asks for the next."""
+"""Runs one guided scene at a time and advances it when a page requests the next step."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ logger = logging.getLogger("minikafka.console")
 
 
 class _Performance:
-    """A scene that has begun, and the step that it stands at."""
+    """A running scene and its current step."""
 
     def __init__(self, visit: Visit, scene: Scene, stage: Stage) -> None:
         self.visit = visit
@@ -77,7 +77,10 @@ class _Performance:
 
 
 class Director:
-    """Owns the scene that is playing. It ends with the visit, if nobody has ended it before."""
+    """Starts, advances and stops guided scenes.
+
+    A running scene stops when its session is closed.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -103,7 +106,7 @@ class Director:
         }
 
     async def view(self, _visit: Visit, _: Arguments) -> Json:
-        """The scenes, and the one that is playing."""
+        """Return the list of scenes and the state of the running scene."""
         return {
             "scenes": self._programme,
             "brokers": len(self._cluster.addresses),
@@ -116,7 +119,7 @@ class Director:
             raise Refusal(f"This scene needs {scene.brokers} brokers.")
         await self._end(visit, arguments)
         async with self._in_turn:
-            if self._playing is None:  # else another page has been quicker
+            if self._playing is None:  # Another page may have started a scene in the meantime.
                 stage = Stage(visit, self._cluster, await visit.look())
                 self._playing = _Performance(visit, scene, stage)
         if self._visit is not visit:
@@ -124,18 +127,20 @@ class Director:
             visit.until_the_end.push_async_callback(self._tidy_up, visit)
 
     async def _next(self, _: Visit, arguments: Arguments) -> None:
-        """`after` is the step that the page shows, so a second click skips nothing."""
+        """Advance to the next step if `after` is the current step, so that a double click skips
+        nothing.
+        """
         playing, after = self._playing, arguments.number("after")
         if playing and playing.number == after and playing.step and playing.step.next:
             playing.going_on.set()
 
     async def _end(self, visit: Visit, _: Arguments) -> None:
-        # In a task: a page that is closed meanwhile must not leave it half done.
+        # Clean up in a separate task, so that closing the page cannot interrupt the cleanup.
         if failure := await asyncio.shield(visit.scope.spawn(self._tidy_up(visit), "tidy up")):
             raise Refusal(failure, HTTPStatus.CONFLICT)
 
     async def _tidy_up(self, visit: Visit) -> str | None:
-        """End the scene of this visit; returns what has gone wrong."""
+        """Stop the session's scene and clean up. Return an error message if the cleanup fails."""
         async with self._in_turn:
             playing = self._playing
             if playing is None or playing.visit is not visit:

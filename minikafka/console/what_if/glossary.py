@@ -1,4 +1,7 @@
-"""The terms that scenes use. Each is explained before its first use, by earlier terms alone."""
+"""The glossary of the guided scenes.
+
+Each term is explained before its first use, and each definition uses only earlier terms.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +10,14 @@ from typing import Final, NamedTuple
 
 
 class Term(NamedTuple):
-    """`pattern` finds the forms of the word other than its name and plural."""
+    """A glossary entry. `pattern` matches forms of the term other than its name and its plural."""
 
     name: str
     meaning: str
     pattern: str = ""
 
     def is_in(self, text: str) -> bool:
-        """Whether the text uses it."""
+        """Return whether the text contains this term in any of its forms."""
         forms = "|".join(filter(None, (f"{re.escape(self.name)}s?", self.pattern)))
         return re.search(rf"\b({forms})\b", text, re.IGNORECASE) is not None
 
@@ -59,7 +62,10 @@ TERMS: Final = (
 
 
 def new_terms(text: str, known: set[Term]) -> list[Term]:
-    """Those of the text and of their meanings that are not `known`, to which they are added."""
+    """Return the terms that `text` needs and that are not in `known`, and add them to `known`.
+
+    The result includes the terms that their definitions use.
+    """
     found: list[Term] = []
     for term in reversed(TERMS):
         if term not in known and term.is_in(text):

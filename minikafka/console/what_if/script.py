@@ -1,4 +1,4 @@
-"""What a scene is made of."""
+"""The types and text helpers with which guided scenes are written."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ _WORDS_OF_THE_PICTURE: Final = "log end, high watermark, acks=all, leader epoch,
 
 
 class Step(NamedTuple):
-    """What is told when something has happened. `next` labels the button that goes on.
+    """One step of a scene, with the text to display. `next` labels the button for the next step.
 
-    A state that the cluster does not stay in for as long as one reads is shown as a `still`.
+    If the cluster's state is too short-lived to watch, `still` holds a snapshot to show instead of
+    the live view.
     """
 
     title: str
@@ -27,11 +28,12 @@ Steps = AsyncGenerator[Step, None]
 
 
 class Scene(NamedTuple):
-    """`play` acts on the stage up to each step, and tells only what it has seen happen.
+    """The definition of a guided scene.
 
-    `answer` is the page in docs/answers that measures the same; `brokers` how many it needs.
-    The terms in `prologue` are explained before it begins; the picture shows no others until a
-    step has explained them.
+    `play` acts on the cluster and yields each step after observing its outcome. `answer` names the
+    page in docs/answers that measures the same behavior, and `brokers` is the number of brokers
+    required. The terms in `prologue` are explained before the scene starts. The diagram shows other
+    terms only after a step has explained them.
     """
 
     name: str
@@ -44,11 +46,11 @@ class Scene(NamedTuple):
 
 
 def listed(items: list[int] | list[str]) -> str:
-    """`1, 2 and 3`."""
+    """Join items as in "1, 2 and 3"."""
     *others, last = [str(each) for each in items] or ["none"]
     return f"{', '.join(others)} and {last}" if others else last
 
 
 def brokers(ids: list[int]) -> str:
-    """`broker 1`, `brokers 1 and 2`."""
+    """Format broker ids as in "broker 1" or "brokers 1 and 2"."""
     return f"broker{'s' if len(ids) > 1 else ''} {listed(ids)}"

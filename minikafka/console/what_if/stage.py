@@ -1,4 +1,4 @@
-"""Where a scene plays: a topic of its own on the real cluster, and the picture of it."""
+"""The environment of a guided scene: a temporary topic on the real cluster, and its diagram."""
 
 from __future__ import annotations
 
@@ -25,10 +25,11 @@ _PATIENCE_S: Final = 60.0
 
 
 class Stage:
-    """Owns all that a scene brings into the cluster, and takes it away at `close`.
+    """Manages the topic, clients and faults that a scene creates, and removes them in `close`.
 
-    `controller` is the one that the scene has found, `others` are the other nodes, voters first.
-    Methods raise ClientError and ClusterError, and Refusal if what is waited for does not come.
+    `controller` is the active controller at the start of the scene, and `others` lists the
+    remaining nodes, voters first. Methods raise ClientError or ClusterError on failure, and Refusal
+    if a wait times out.
     """
 
     def __init__(self, visit: Visit, cluster: Cluster, found: Topology) -> None:
@@ -44,18 +45,18 @@ class Stage:
         self.damage = Damage(cluster, visit.scope)
         self.handovers: list[Json] = []
         self.seen = found
-        """The topology when a wait has last looked."""
+        """The topology from the most recent poll during a wait."""
         self._visit = visit
         self._found = found
         self._has_topic = False
         self._min_in_sync: int | None = None
 
     def partition(self, number: int = 0) -> PartitionInfo:
-        """As last seen."""
+        """Return the most recently observed state of a partition of the scene's topic."""
         return self.seen.topic(self.topic).partitions[number]
 
     async def create_topic(self, replicas: Sequence[Sequence[int]], min_in_sync: int) -> None:
-        """With these brokers for each partition, the leader first."""
+        """Create the scene's topic with the given replicas for each partition, the leader first."""
         self._min_in_sync, self._has_topic = min_in_sync, True
         configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
         topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
@@ -63,29 +64,40 @@ class Stage:
         await self.until("the topic is there", lambda: self.topic in self.seen.topics)
 
     async def spread_topic(self, partition_count: int) -> None:
-        """Up to three replicas of each partition, of which one may fail, on the nodes in turn."""
+        """Create the scene's topic with up to three replicas per partition, assigned round-robin.
+
+        With more than one replica, min.insync.replicas allows one of them to fail.
+        """
         ring, copies = self.nodes * (partition_count + 3), min(3, len(self.nodes))
         replicas = [ring[first : first + copies] for first in range(partition_count)]
         await self.create_topic(replicas, max(1, copies - 1))
 
     async def harm(self, node: int, how: str) -> None:
-        """Do one of `HARMS` to a node, and say so in the timeline."""
+        """Inject the fault `how`, a key of `HARMS`, into a node and add an event to the
+        timeline.
+        """
         label, why = HARMS[how]
         self.note(Happening("bad", f"Broker {node} is {label}.", why))
         await self.damage.harm(node, how)
 
     async def bring_back(self, node: int) -> None:
-        """Undo `harm`."""
+        """Remove a node's fault and add an event to the timeline."""
         self.note(Happening("good", f"Broker {node} is brought back."))
         await self.damage.heal(node)
 
     async def elect(self, *, unclean: bool = False) -> None:
-        """The preferred leaders of the topic, or any replica where there is no leader."""
+        """Run a preferred leader election for the scene's topic, or an unclean election if
+        requested.
+        """
         admin = await self._visit.admin()
         await admin.elect_leaders(self._places(self.seen), unclean=unclean)
 
     async def until(self, what: str, has_come: Callable[[], object]) -> None:
-        """Look at the cluster until `has_come()`; `what` completes "waited in vain until"."""
+        """Poll the cluster until a condition is true.
+
+        `what` describes the condition and completes the message "The scene timed out waiting
+        until".
+        """
 
         async def check() -> bool:
             self.seen = await self._visit.look()
@@ -94,7 +106,7 @@ class Stage:
         await _wait(what, check)
 
     async def until_log_end(self, offset: int, *nodes: int) -> None:
-        """Wait until these replicas of the first partition end at this offset."""
+        """Wait until the given replicas of partition 0 have the given log end offset."""
         place = TopicPartition(self.topic, 0)
 
         async def check() -> bool:
@@ -105,7 +117,9 @@ class Stage:
         await _wait(f"the log ends at {offset}", check)
 
     async def mark_lost(self) -> list[str]:
-        """Read the first partition; returns the acknowledged letters that are not there."""
+        """Mark the acknowledged records that are missing from partition 0 as lost, and return their
+        names.
+        """
         place, admin = TopicPartition(self.topic, 0), await self._visit.admin("records")
         batches = await admin.read_batches(place, 0)
         stored = {each.record.value for batch in batches for each in entries_of(place, batch)}
@@ -116,10 +130,11 @@ class Stage:
         return [letter.name for letter in lost]
 
     async def picture(self) -> Json:
-        """The stage as it is now."""
+        """Return the current state of the scene as JSON for the diagram."""
         visit, load = self._visit, self.clients.load
         visit.readings.peek(visit.topology_question)
-        topology = visit.history.topology or self.seen  # not waited for: all nodes may be down
+        # Do not wait for a fresh topology, because all nodes may be down.
+        topology = visit.history.topology or self.seen
         places = [] if self.handovers else self._places(topology)
         return {
             "brokers": describe_brokers(visit, topology),
@@ -142,7 +157,9 @@ class Stage:
         }
 
     async def still(self) -> Json:
-        """A picture to keep, in which every replica has answered."""
+        """Return a snapshot of the diagram, retrying until every replica has reported its
+        offsets.
+        """
         taken: Json = {}
 
         async def check() -> bool:
@@ -155,11 +172,11 @@ class Stage:
         return taken
 
     def note(self, happening: Happening) -> None:
-        """Add to the timeline what only the scene knows."""
+        """Add an event to the timeline that cannot be derived from the cluster's metadata."""
         self._visit.history.timeline.add(self._visit.now_ms(), happening)
 
     async def close(self) -> None:
-        """Every node runs, topic and groups are gone, and preferred leaders lead as they did."""
+        """Remove the scene's faults, groups and topic, and restore the preferred leaders."""
         await self.clients.stop()
         admin = await self._visit.admin()
         try:
@@ -192,7 +209,7 @@ async def _wait(what: str, check: Callable[[], Awaitable[bool]]) -> None:
         try:
             if await check():
                 return
-        except ClientError as error:  # the node that was asked may be the one that was harmed
+        except ClientError as error:  # The request may have gone to the node with the fault.
             reason = f" ({error})"
         await asyncio.sleep(_LOOK_EVERY_S)
     raise Refusal(f"The scene has waited in vain until {what}{reason}.")

@@ -1,1 +1,1 @@
-"""From observations to findings: pure functions, one module for each kind of trouble."""
+"""Pure functions that turn observations into findings, with one module per problem area."""

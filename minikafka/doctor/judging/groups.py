@@ -1,7 +1,8 @@
-"""Why a group does not get on: rebalances, members that are stuck, transactions that stay open.
+"""Diagnoses groups that make no progress because of rebalances, stuck members or open transactions.
 
-One look cannot tell a group that is stuck from one that is about to commit, so groups that are
-behind are watched for a while. What a short watch cannot decide is a note.
+A single sample cannot distinguish a stuck group from one that is about to commit, so lagging groups
+are observed for a while. If the observation is too short to be conclusive, the finding is only a
+note.
 """
 
 from __future__ import annotations
@@ -20,14 +21,19 @@ if TYPE_CHECKING:
     from minikafka_client import TopicPartition
 
 OVERDUE_MS: Final = 45_000
-"""Clients commit more often than this by default; Kafka Streams, the slowest, every 30 s."""
+"""By default, all common clients commit more often than this. The slowest is Kafka Streams, at 30
+s.
+"""
 CONCLUSIVE_MS: Final = 6_000
-"""Longer than a rebalance takes with the defaults, and than the 5 s between automatic commits."""
+"""The shortest conclusive observation. It exceeds a default rebalance and the 5 s auto-commit
+interval.
+"""
 _LONG_TRANSACTION_MS: Final = 60_000
 """The default of transaction.timeout.ms."""
 _LOOKS_AT_EMPTY: Final = 5
 _MARKER: Final = 1
-"""A transaction's marker counts as lag, and nobody commits it."""
+"""The lag to tolerate, because a trailing transaction marker counts as lag but is never committed.
+"""
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _NOT_READY: Final = "NotReady"
 _TOO_SLOW: Final = (
@@ -38,19 +44,21 @@ _TOO_SLOW: Final = (
 
 
 def is_worth_watching(looks: Sequence[GroupLag]) -> bool:
-    """Whether the group has not yet shown that it is well."""
+    """Return whether the samples of a group do not yet show that the group is healthy."""
     last = looks[-1]
     if last.group.state in (*_REBALANCING, _NOT_READY) or standing(looks):
         return True
     if last.partitions and not _is_behind(last):
         return False
-    # A member that has been thrown out for being slow leaves its group empty for a moment.
+    # When a slow member is removed from its group, the group is briefly empty.
     is_unproven = not last.group.members and len(looks) < _LOOKS_AT_EMPTY
     return is_unproven or any(before - after for before, after in pairwise(_members(looks)))
 
 
 def standing(looks: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgress]:
-    """The partitions that had a member and a backlog, and made no progress; as last seen."""
+    """Return the latest state of each assigned partition that has a backlog and made no
+    progress.
+    """
     histories: dict[TopicPartition, list[PartitionProgress]] = {}
     owned = set()
     for look in looks:
@@ -68,7 +76,7 @@ def standing(looks: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgres
 
 
 def _backlog(progress: PartitionProgress) -> int:
-    """Without a committed offset, all that there is may be waiting."""
+    """Return a partition's lag, or its end offset if the group has not committed an offset."""
     return (progress.end_offset if progress.lag is None else progress.lag) or 0
 
 
@@ -77,13 +85,16 @@ def _is_behind(look: GroupLag) -> bool:
 
 
 def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool:
-    """A queue's start offset may stand while records behind it are done."""
+    """Return whether a group made progress in a partition between two samples.
+
+    A share group's start offset can stay the same while later records are acknowledged.
+    """
     done_before, done_after = ((each.end_offset or 0) - _backlog(each) for each in (before, after))
     return before.offset != after.offset or (bool(before.lag) and done_after > done_before)
 
 
 def judge_activity(activity: Activity) -> Iterator[Finding]:
-    """Transactions first: they are the cause where a group stands at one."""
+    """Yield findings for open transactions, then for groups that no transaction is blocking."""
     held: set[str] = set()
     by_id: dict[object, list[OpenTransaction]] = {}
     for each in activity.transactions:
@@ -169,7 +180,10 @@ def _members(looks: Sequence[GroupLag]) -> list[set[str]]:
 
 
 def _keeps_losing_members(looks: Sequence[GroupLag], *, is_stuck: bool) -> bool:
-    """One that leaves and joins again may be a restart, if the group gets on meanwhile."""
+    """Return whether members repeatedly leave and rejoin a group that is lagging.
+
+    A single rejoin may be a normal restart, so it counts only if the group is also stuck.
+    """
     returns, has_lost = 0, False
     for before, after in pairwise(_members(looks)):
         has_lost |= bool(before - after)
@@ -182,7 +196,7 @@ def _standstill(
     activity: Activity, look: GroupLag, stuck: dict[TopicPartition, PartitionProgress]
 ) -> Finding:
     group_id = look.group.group_id
-    # Who has never committed may keep its offsets elsewhere.
+    # A group that has never committed may store its offsets outside Kafka.
     is_overdue = any(
         each.offset is not None and each.offset + _MARKER < activity.overdue_below.get(place, 0)
         for place, each in stuck.items()

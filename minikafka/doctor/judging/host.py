@@ -1,4 +1,4 @@
-"""Why a node does not start or will not last: its directories, its user, its limit of files."""
+"""Diagnoses problems on a node's machine: its directories, file permissions and open file limit."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 _USUAL_FILE_LIMIT: Final = 1024
 _CROWDED: Final = 0.8
 _CROWDED_BY_CONNECTIONS: Final = 0.5
-"""minikafka keeps the other descriptors for its files, and refuses clients soon after this."""
+"""The share of the file limit that connections may use. minikafka reserves the other descriptors
+for log files, and starts rejecting clients soon after this point.
+"""
 ANOTHER_CLUSTER: Final = (
     "Mount the volume that belongs to this node, or give it the cluster id that the volume has. "
     "If its data are not needed, move the whole directory aside; never edit or delete "
@@ -28,12 +30,14 @@ ANOTHER_CLUSTER: Final = (
 
 
 def cluster_id_of(host: Host) -> str | None:
-    """That of the metadata log's directory, or of the first other one that is formatted."""
+    """Return the cluster id of the first formatted directory, starting with the metadata
+    directory.
+    """
     return next((each.meta.cluster_id for each in host.directories if each.meta), None)
 
 
 def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> Iterator[Finding]:
-    """`cluster_id` is the one that the node is started with, if any."""
+    """Yield the findings for a node's machine. `cluster_id` is the id given at startup, if any."""
     for directory in host.directories:
         yield from _access(host, directory)
         yield from _identity(settings, directory, cluster_id, cluster_id_of(host))
@@ -45,7 +49,7 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
 
 
 def judge_closed_port(host: Host, visit: Visit) -> Finding:
-    """For a node whose own listener takes no connection, and no cause was found."""
+    """Return the finding for a node whose listener accepts no connections for no known reason."""
     problem, at = f"at {visit.address} {obstacle_text(visit)}.", (str(visit.address),)
     if host.process is not None:
         remedy = "It is starting, or waits for a majority of the voters: its log says which."
@@ -58,7 +62,7 @@ def judge_closed_port(host: Host, visit: Visit) -> Finding:
 
 
 def judge_own_port(host: Host, visit: Visit) -> Iterator[Finding]:
-    """Whether another program has a port of the node's listeners."""
+    """Yield a finding if another program is using the port of one of the node's listeners."""
     if host.process is None and visit.obstacle in (Obstacle.WEB_SERVER, Obstacle.NOT_KAFKA):
         yield Finding(
             "port-taken",

@@ -1,4 +1,4 @@
-"""Whether a node can reach a majority of the voters that its settings name."""
+"""Checks whether a node can reach a majority of the voters in its settings."""
 
 from __future__ import annotations
 
@@ -28,7 +28,11 @@ _OF_SECURITY: Final = (
 def judge_quorum(
     settings: BrokerSettings, host: Host, voters: Sequence[Voter]
 ) -> Iterator[Finding]:
-    """A node that does not run is no trouble of the quorum's: its vote comes with its start."""
+    """Yield findings for voters that are unreachable or belong to another cluster.
+
+    If the examined node is stopped, it does not count as a missing voter, because it will vote once
+    it is started.
+    """
     is_static = bool(settings.controller_quorum_voters)
     key = f"controller.quorum.{'voters' if is_static else 'bootstrap.servers'}"
     cluster_id = cluster_id_of(host)
@@ -65,7 +69,7 @@ def judge_quorum(
 
 
 def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str | None:
-    """The end of a sentence on what is at a voter's address in its place."""
+    """Describe what is wrong at a voter's address as the end of a sentence, or return None."""
     if visit.obstacle is not None:
         return f"is of no use, for {obstacle_text(visit)}"
     if not visit.is_controller:

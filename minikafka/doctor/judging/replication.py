@@ -1,4 +1,4 @@
-"""Brokers, voters and replicas that are missing, and settings that ask for more than there is."""
+"""Diagnoses missing brokers, voters and replicas, and settings that require too many replicas."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ INTERNAL_TOPICS: Final = {
     "transaction.state.log.replication.factor": ("__transaction_state", "transactions"),
     "share.coordinator.state.topic.replication.factor": (_SHARE_STATE, "share groups"),
 }
-"""By the setting that says how many replicas it is created with: the topic, and who needs it."""
+"""Maps each replication factor setting to its internal topic and to the feature that needs the
+topic.
+"""
 DEFAULT_FACTOR: Final = "default.replication.factor"
 _FEATURES: Final = {
     "group.version": ("consumer", "consumer groups with group.protocol=consumer"),
@@ -33,7 +35,7 @@ _ON_ITS_MACHINE: Final = "`minikafka doctor server.properties` on its machine sa
 
 
 def judge_replication(state: ClusterState) -> Iterator[Finding]:
-    """Causes first."""
+    """Yield the findings about nodes and replication, with causes before their effects."""
     yield from _nodes(state)
     yield from _internal_topics(state)
     yield from _offline(state)
@@ -55,7 +57,9 @@ def _holders(state: ClusterState) -> set[int]:
 
 
 def _hidden_brokers(state: ClusterState) -> set[int]:
-    """Those that hold replicas and have just fetched the metadata log, but are not listed."""
+    """Return the brokers that hold replicas and fetch metadata but are not advertised to the
+    client.
+    """
     quorum = state.health.overview.quorum
     nodes = [] if quorum is None else [*quorum.voters, *quorum.observers]
     now_ms = max((each.last_fetch_ms for each in nodes), default=0)
@@ -132,7 +136,7 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
         factor = _largest(state, key)
         if topic in state.health.topics or factor <= count:
             continue
-        # Many a file for one node is older than share groups, and nobody there misses them.
+        # Many single-node configurations predate share groups and do not use them.
         is_missed = topic != _SHARE_STATE or key in state.explicit or "share" in state.group_types
         min_isr = key.replace("replication.factor", "min.isr")
         also = "" if topic == "__consumer_offsets" else f" and {min_isr}={max(count - 1, 1)}"

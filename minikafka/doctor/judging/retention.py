@@ -1,4 +1,4 @@
-"""Why records stay longer than their owner expects, or go sooner: disks, sizes, times, clocks."""
+"""Diagnoses full disks and records that are deleted later or sooner than expected."""
 
 from __future__ import annotations
 
@@ -20,13 +20,15 @@ TOPIC_KEYS: Final = (
 )
 _MINUTE_MS: Final = 60_000
 _FUTURE_MS: Final = 60 * _MINUTE_MS
-"""As far ahead as Kafka 4 takes timestamps by default (message.timestamp.after.max.ms)."""
+"""How far in the future Kafka 4 accepts timestamps by default (message.timestamp.after.max.ms)."""
 _SEGMENT_BYTES_MIN: Final = 1 << 20
 _BY_BROKERS_CLOCK: Final = ("message.timestamp.type", "LogAppendTime")
 
 
 class _Topic(NamedTuple):
-    """One whose old records are deleted. Limits are -1 where there are none."""
+    """The retention settings and sizes of a topic with the delete policy. A limit of -1 is
+    unlimited.
+    """
 
     name: str
     retention_ms: int
@@ -39,12 +41,15 @@ class _Topic(NamedTuple):
 
 
 def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
-    """Less than a tenth is left; of a large disk, less than 2 GiB."""
+    """Return whether a disk's free space is below 10 percent and also below 2 GiB."""
     return total_bytes > 0 and usable_bytes < min(total_bytes // 10, 2 << 30)
 
 
 def judge_retention(state: ClusterState) -> Iterator[Finding]:
-    """Times are judged by the cluster's clock, which retention goes by."""
+    """Yield the findings about retention.
+
+    Ages are based on the cluster's clock, as retention is.
+    """
     now_ms = state.wall_ms + state.clock_ahead_ms
     topics = _deleting_topics(state)
     disks = list(_full_disks(state))
@@ -166,7 +171,7 @@ def _limits_per_partition(
 def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
     def outgrown(topic: _Topic) -> bool:
         largest = max(topic.partition_bytes, default=0)
-        # No segment can be made smaller than the minimum.
+        # segment.bytes cannot be set below the minimum.
         is_mendable = topic.segment_bytes > max(topic.retention_bytes, _SEGMENT_BYTES_MIN)
         return is_mendable and 0 < 2 * topic.retention_bytes < largest
 
@@ -205,7 +210,7 @@ def _largest_ms(topic: _Topic) -> int:
 
 
 def _unit(timestamp: int, now_ms: int) -> str:
-    """The end of a sentence on a time that would be about now in another unit."""
+    """Return a hint if a timestamp appears to use the wrong unit, or else an empty string."""
     for per_ms, name in ((0.001, "seconds"), (1000, "microseconds"), (1_000_000, "nanoseconds")):
         if 0.5 < timestamp / per_ms / now_ms < 2:
             return f"; {timestamp} looks like {name}, not milliseconds"
@@ -231,7 +236,7 @@ def _future_times(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
 
 def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
     intervals = (int(each.get(CHECK_INTERVAL, 0)) for each in state.broker_configs.values())
-    # Records that were written in time are gone by then.
+    # After this long, retention has deleted any expired records that had correct timestamps.
     grace_ms = (max(intervals, default=0) or 5 * _MINUTE_MS) + _MINUTE_MS
 
     def oldest_ms(topic: _Topic) -> int:

@@ -1,4 +1,6 @@
-"""What stands between a client and the brokers, and whether they are who they are said to be."""
+"""Diagnoses why a client cannot connect to the brokers, or reaches a different node than
+advertised.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +92,7 @@ _ADVERTISE: Final = (
 
 
 def obstacle_text(visit: Visit) -> str:
-    """What is in the way, as a part of a sentence."""
+    """Describe why a connection attempt failed, as a clause for use in a finding."""
     assert visit.obstacle is not None, "asked only of a visit that failed"
     detail = visit.detail
     for argument, setting in _SETTING_OF_ARGUMENT.items():
@@ -99,7 +101,7 @@ def obstacle_text(visit: Visit) -> str:
 
 
 def judge_way(way: Way) -> Iterator[Finding]:
-    """In the order of the way."""
+    """Yield findings for the bootstrap addresses, then for the advertised addresses."""
     for visit in way.bootstrap:
         yield from _judge_bootstrap(visit)
     entered = entrances(way)
@@ -113,12 +115,12 @@ def judge_way(way: Way) -> Iterator[Finding]:
 
 
 def entrances(way: Way) -> list[Visit]:
-    """The bootstrap addresses at which a client learns of brokers."""
+    """Return the probes of the bootstrap addresses that returned a list of brokers."""
     return [each for each in way.bootstrap if each.nodes and _is_broker(each)]
 
 
 def reached_brokers(way: Way) -> dict[int, Visit]:
-    """The brokers that answer where they are advertised, as far as anybody can tell."""
+    """Return the brokers that appear to respond at their advertised addresses, by broker id."""
     return {
         broker_id: visit
         for broker_id, visit in way.advertised.items()
@@ -127,7 +129,7 @@ def reached_brokers(way: Way) -> dict[int, Visit]:
 
 
 def unseen_on_way(way: Way) -> Iterator[str]:
-    """What the client's rights did not let it find out."""
+    """Yield a line for each connection check that the client lacked permission to run."""
     unknown = [id_ for id_, visit in reached_brokers(way).items() if visit.node_id is None]
     if unknown and len(way.advertised) > 1:
         yield (
@@ -137,7 +139,7 @@ def unseen_on_way(way: Way) -> Iterator[str]:
 
 
 def web_address(text: str) -> Finding:
-    """For a bootstrap address that is written as a URL of the web."""
+    """Return the finding for a bootstrap address that was given as an HTTP URL."""
     return Finding(
         "http-address",
         f"{text} is an address for HTTP, which brokers do not speak: they close such connections.",
@@ -197,7 +199,9 @@ def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Findin
 
 
 def _stranger(way: Way, broker_id: int, visit: Visit) -> str | None:
-    """Who answers in a broker's place."""
+    """Describe the node that responds at a broker's address, or return None if it is that
+    broker.
+    """
     if visit.is_controller:
         return "that is a controller's listener"
     if visit.cluster_id != entrances(way)[0].cluster_id:
@@ -230,7 +234,7 @@ def _several_clusters(entered: Sequence[Visit]) -> Finding:
 
 
 def judge_topic_lists(visits: Iterable[Visit], cluster_id: str | None) -> Iterator[Finding]:
-    """Brokers of one cluster that do not agree on which topics there are."""
+    """Yield a finding if brokers of the same cluster report different sets of topics."""
     brokers = [each for each in visits if _is_broker(each) and each.cluster_id == cluster_id]
     everything = frozenset[str]().union(*(each.topics for each in brokers))
     lacking = {str(each.address): everything - each.topics for each in brokers}

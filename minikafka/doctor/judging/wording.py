@@ -1,4 +1,4 @@
-"""Names, amounts and commands as they stand in the sentences of findings."""
+"""Formats names, amounts and commands for the text of findings."""
 
 import shlex
 from collections.abc import Iterable
@@ -16,7 +16,7 @@ _SIZES: Final = ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10,
 
 
 def some(names: Iterable[object]) -> str:
-    """`a`, `a and b`, `a, b, c and 5 more`."""
+    """Join names as in "a and b" or "a, b, c and 5 more"."""
     texts = [str(name) for name in names]
     if len(texts) > _NAMED + 1:
         texts[_NAMED:] = [f"{len(texts) - _NAMED} more"]
@@ -24,18 +24,18 @@ def some(names: Iterable[object]) -> str:
 
 
 def named(kind: str, names: Iterable[object]) -> str:
-    """`topic a`, `topics a and b`."""
+    """Join names after a singular or plural noun, as in "topic a" or "topics a and b"."""
     listed = list(names)
     return f"{kind}{'' if len(listed) == 1 else 's'} {some(listed)}"
 
 
 def partition_names(places: Iterable[tuple[str, int]]) -> tuple[str, ...]:
-    """`orders-0`, in order."""
+    """Return the sorted names of partitions, such as `orders-0`."""
     return tuple(f"{topic}-{partition}" for topic, partition in sorted(places))
 
 
 def duration(ms: float) -> str:
-    """In the largest unit of which it is about two."""
+    """Format a duration in the largest unit that gives a value of about two or more."""
     for unit_ms, name in _DURATIONS:
         if ms >= 1.95 * unit_ms:
             return f"{ms / unit_ms:,.0f} {name}"
@@ -43,7 +43,7 @@ def duration(ms: float) -> str:
 
 
 def size(count: int) -> str:
-    """Bytes in the largest unit that they fill."""
+    """Format a number of bytes in the largest unit that gives a value of at least one."""
     for unit, name in _SIZES:
         if count >= unit:
             return f"{count / unit:.1f} {name}"
@@ -51,10 +51,10 @@ def size(count: int) -> str:
 
 
 def command(*words: object) -> str:
-    """A `minikafka` command in backticks, which a shell takes as these words whatever they hold."""
+    """Return a shell-quoted `minikafka` command line in backticks."""
     return f"`{shlex.join(['minikafka', *map(str, words)])}`"
 
 
 def set_config(topic: str, key: str, value: object) -> str:
-    """The command that changes a setting of a topic."""
+    """Return the command line that sets a topic config."""
     return command("configs", "alter", "topic", topic, "--set", f"{key}={value}")

@@ -1,1 +1,3 @@
-"""Asks brokers and reads files; changes nothing, and waits for nothing without a limit."""
+"""Collects data for the doctor from brokers and files. Nothing is changed, and every wait has a
+timeout.
+"""

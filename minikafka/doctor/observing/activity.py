@@ -1,4 +1,6 @@
-"""Watches groups and open transactions until each has moved on, or the time is up."""
+"""Observes groups and open transactions until each has made progress or the time limit is
+reached.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +33,18 @@ _WATCHED_MAX: Final = 20
 _PARTITIONS_MAX: Final = 10_000
 _PAUSE_S: Final = 0.5
 _HANGS_AFTER_MS: Final = 900_000
-"""The default of transaction.max.timeout.ms: a coordinator has ended all that it knows by then."""
+"""The default of transaction.max.timeout.ms. A coordinator completes every transaction that it
+knows about within this time.
+"""
 
 
 async def observe_activity(
     survey: Survey, groups: Sequence[GroupListing], watch_s: float
 ) -> Activity:
-    """Ends at once if no group is behind and no transaction is open. Raises ClientError."""
+    """Observe lagging groups and open transactions for up to `watch_s` seconds.
+
+    Return immediately if there are none. Raises ClientError if no broker responds.
+    """
     now = asyncio.get_running_loop().time
     looks = {
         name: [each] for name, each in (await _look(survey, _liveliest(survey, groups))).items()
@@ -71,7 +78,9 @@ async def observe_activity(
 
 
 def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
-    """Those that are neither at rest nor empty first, then those with members."""
+    """Return the ids of the groups to check: rebalancing groups first, then stable, then empty
+    ones.
+    """
     if len(groups) > _GROUPS_MAX:
         survey.miss("groups", f"only {_GROUPS_MAX} of {len(groups)}, those with members first")
     ordered = sorted(groups, key=lambda each: {"Stable": 1, "Empty": 2}.get(each.state, 0))
@@ -93,12 +102,13 @@ async def _offsets(
 
 
 async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
-    """The last stable offsets that are below the high watermark."""
+    """Return the last stable offset of each partition where it is below the high watermark."""
     topics = await describe_topics(survey)
     places = partitions_of({name: each for name, each in topics.items() if not each.is_internal})
     if len(places) > _PARTITIONS_MAX:
         survey.miss("open transactions", f"only in the first {_PARTITIONS_MAX} partitions")
-    # The high watermark first: a record that arrives in between is not taken for a transaction's.
+    # Read the high watermark first, so that a record that arrives in between is not mistaken for an
+    # open transaction.
     ends = await _offsets(survey, places[:_PARTITIONS_MAX], read_committed=False)
     stable = await _offsets(survey, (place for place in ends if ends[place]), read_committed=True)
     return {place: offset for place, offset in stable.items() if offset < ends[place]}
@@ -107,7 +117,7 @@ async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
 async def _transactions(
     survey: Survey, blocked: Mapping[TopicPartition, int]
 ) -> list[OpenTransaction]:
-    """Whose they are, as far as the client may know."""
+    """Identify the transaction that blocks each partition, as far as the client's ACLs allow."""
     if not blocked:
         return []
     admin = survey.admin
@@ -157,7 +167,8 @@ def _transaction(
         return OpenTransaction(place, offset)
     found = known.get(writer.producer_id)
     if found is None or place not in found.partitions:
-        # A coordinator does not list what the client has no right to see, so the age decides.
+        # A coordinator hides transactions that the client may not describe, so only the age shows
+        # whether this one is hanging.
         silent_ms = now_ms - writer.last_timestamp_ms
         return OpenTransaction(place, offset, None, silent_ms, 0, silent_ms > _HANGS_AFTER_MS)
     open_ms = now_ms - found.start_time_ms

@@ -1,6 +1,6 @@
-"""A cluster's state at one moment: health, settings, sizes, the times of its records.
+"""Collects a snapshot of a cluster's health, configs, log sizes and record timestamps.
 
-On a huge cluster the settings and times are those of its largest topics.
+In a very large cluster, configs and timestamps are collected only for the largest topics.
 """
 
 from __future__ import annotations
@@ -42,7 +42,10 @@ _BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
 
 
 async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
-    """What cannot be had is left in the survey's gaps. ClientError if no broker answers."""
+    """Return the current state of the cluster, recording any unavailable data in `survey.gaps`.
+
+    Raises ClientError if no broker responds.
+    """
     admin, clock = survey.admin, WallClock()
     before_ms = clock.now_ms()
     health = await cluster_health(survey)
@@ -96,7 +99,10 @@ def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
 
 
 def _clock_ahead_ms(health: Health, before_ms: int, after_ms: int) -> int:
-    """The quorum's leader says that it has caught up with itself just now, by its clock."""
+    """Estimate how far the quorum leader's clock is ahead of the local clock.
+
+    The leader reports its current time as its own last caught-up timestamp.
+    """
     quorum = health.overview.quorum
     theirs_ms = -1 if quorum is None else max(each.last_caught_up_ms for each in quorum.voters)
     return 0 if theirs_ms < 0 else theirs_ms - min(max(theirs_ms, before_ms), after_ms)
@@ -116,7 +122,9 @@ def _largest_topics(
 async def _record_times(
     survey: Survey, health: Health, names: Sequence[str]
 ) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
-    """Of the partitions that have records, and those that had some."""
+    """Return the timestamps of the partitions with records, and the partitions that were
+    emptied.
+    """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     offline = set(health.offline)
     places = [place for place in partitions_of(topics) if place not in offline]

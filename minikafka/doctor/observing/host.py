@@ -1,6 +1,8 @@
-"""A node's directories and process, as its machine shows them. Takes no lock, and writes nothing.
+"""Inspects a node's directories and process on the local machine, without locking or writing
+anything.
 
-The process is found in /proc; where there is none, or it is another user's, it stays unseen.
+The process is looked up in /proc. It cannot be found if /proc is missing or if the process belongs
+to another user.
 """
 
 from __future__ import annotations
@@ -27,12 +29,12 @@ if TYPE_CHECKING:
 
 _LOCK: Final = ".lock"
 _ENTRIES_MAX: Final = 200_000
-"""Of one log directory: about a second's work."""
+"""The maximum number of files to check in one log directory, which takes about a second."""
 _FULL_ACCESS: Final = os.R_OK | os.W_OK | os.X_OK
 
 
 class User(NamedTuple):
-    """Who runs the node."""
+    """The system user that runs a node."""
 
     user_id: int
     name: str
@@ -40,7 +42,10 @@ class User(NamedTuple):
 
     @classmethod
     def of(cls, user: int | str) -> User:
-        """By name or number; a container's user may have no name. KeyError for an unknown name."""
+        """Look up a user by name or id. Raises KeyError for an unknown name.
+
+        An unknown id is accepted, because a container's user may have no name.
+        """
         if isinstance(user, str) and not user.isdecimal():
             user = pwd.getpwnam(user).pw_uid
         try:
@@ -51,7 +56,10 @@ class User(NamedTuple):
         return cls(entry.pw_uid, entry.pw_name, frozenset(groups))
 
     def may(self, path: Path, access: int) -> bool:
-        """For another user than ours by the mode alone, without access control lists."""
+        """Return whether this user has the given access to a path.
+
+        For a user other than the current one, only the mode bits are checked, not POSIX ACLs.
+        """
         if self.user_id == os.geteuid():
             return os.access(path, access)
         status = path.stat()
@@ -60,7 +68,11 @@ class User(NamedTuple):
 
 
 def observe_host(settings: BrokerSettings, user: User | None) -> Host:
-    """Without `user`, the node's is that of its process, else ours; for root, the data's owner."""
+    """Inspect the directories and the process of the node with the given settings.
+
+    If `user` is None, it defaults to the owner of the node's process, or else to the current user.
+    When run as root, it defaults to the owner of the data instead of root.
+    """
     metadata_directory = settings.metadata_log_dir or settings.log_dirs[0]
     process = _find_process(metadata_directory)
     start = Path(process.directory if process else ".").absolute()
@@ -84,7 +96,9 @@ def _likely_user_id(process: Process | None, path: Path) -> int:
 
 
 def _text(path: Path) -> str | None:
-    """None for a file that is not there; one that may not be read is among the forbidden."""
+    """Return a file's text, or None if it cannot be read. Permission problems are reported
+    elsewhere.
+    """
     try:
         return path.read_text(errors="replace")
     except OSError:
@@ -92,7 +106,10 @@ def _text(path: Path) -> str | None:
 
 
 def _known_voters(path: Path) -> frozenset[int]:
-    """None are noted for a dynamic quorum."""
+    """Return the voter ids in a quorum state file.
+
+    The file lists no voters for a dynamic quorum.
+    """
     try:
         return frozenset(each["voterId"] for each in json.loads(_text(path) or "")["currentVoters"])
     except (ValueError, KeyError, TypeError):
@@ -125,7 +142,7 @@ def _directory(path: Path, user: User) -> Directory:
 
 
 def _leads_nowhere(path: Path) -> bool:
-    """Whether it is a link whose target is missing, as on a disk that is not mounted."""
+    """Return whether the path is a dangling symbolic link, for example to an unmounted disk."""
     try:
         path.stat()
     except OSError as error:
@@ -142,7 +159,10 @@ def _with_meta(found: Directory, path: Path) -> Directory:
 
 
 def _with_contents(found: Directory, path: Path, user: User, forbidden: list[Path]) -> Directory:
-    """Adds to `forbidden`. A running node removes files and folders meanwhile."""
+    """Count a log directory's partitions and segments, and add inaccessible paths to `forbidden`.
+
+    A running node may delete files and directories during the scan.
+    """
     partition_count = segment_count = entry_count = 0
     strays = []
     for entry in sorted(path.iterdir()):
@@ -174,9 +194,12 @@ def _forbidden(paths: list[Path], user: User, access: int) -> list[Path]:
 
 
 def _find_process(directory: str) -> Process | None:
-    """The one that has the lock file open; a relative directory is taken from its own."""
+    """Return the process that has the directory's lock file open, or None.
+
+    A relative directory is resolved against each process's working directory.
+    """
     for folder in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):  # it has ended, or is not ours to look at
+        with suppress(OSError):  # The process has exited or belongs to another user.
             lock = (folder / "cwd").readlink() / directory / _LOCK
             if not lock.exists():
                 continue
@@ -187,7 +210,11 @@ def _find_process(directory: str) -> Process | None:
 
 
 def _is_this_node(folder: Path, directory: str) -> bool:
-    """Nodes in other folders may have the same relative `log.dirs`: the one here comes first."""
+    """Return whether a process uses the directory that the relative path refers to here, if that
+    exists.
+
+    Nodes in other working directories may have the same relative `log.dirs`.
+    """
     ours = Path(directory) / _LOCK
     return not ours.exists() or ours.samefile(folder / "cwd" / directory / _LOCK)
 

@@ -1,6 +1,8 @@
-"""Goes to an address as a client does: name, port, TLS, login, a first question.
+"""Probes an address in the same steps as a client: DNS, TCP, TLS, authentication and a first
+request.
 
-Where that fails, it finds out what the port speaks instead. Those probes carry no credentials.
+If a step fails, further probes determine which protocol the port uses. Those probes send no
+credentials.
 """
 
 from __future__ import annotations
@@ -39,11 +41,13 @@ from minikafka_client.security.settings import Security
 CLIENT_ID: Final = "minikafka-doctor"
 _CONTROLLERS: Final = 2
 _PROPAGATION_S: Final = 1.0
-"""Brokers that follow one controller have all heard of a new topic by then."""
+"""How long it takes until all brokers of a healthy cluster know about a new topic."""
 
 
 class Visitor(NamedTuple):
-    """How connections are opened and logged in, and how long each step may take."""
+    """A function that opens an authenticated connection, and the timeout for each step of a
+    probe.
+    """
 
     open: Callable[[Address], Awaitable[Channel]]
     uses_tls: bool
@@ -51,7 +55,7 @@ class Visitor(NamedTuple):
 
 
 def as_client(security: Security, timeout_s: float) -> Visitor:
-    """With the certificates and credentials of a client."""
+    """Return a connector that uses a client's certificates and credentials."""
     authenticator = security.authenticator()
 
     async def open_and_log_in(address: Address) -> Channel:
@@ -69,7 +73,9 @@ def as_client(security: Security, timeout_s: float) -> Visitor:
 
 
 async def follow_way(bootstrap: Iterable[Address], visitor: Visitor) -> Way:
-    """Visit the bootstrap addresses, then each broker that the first to answer names."""
+    """Probe the bootstrap addresses, then every broker that the first responding broker
+    advertises.
+    """
     visits = await visit_all(bootstrap, visitor)
     given = list(visits)
     first = next((each for each in visits.values() if each.nodes and not each.is_controller), None)
@@ -86,7 +92,7 @@ async def follow_way(bootstrap: Iterable[Address], visitor: Visitor) -> Way:
 def _with_lasting_differences(
     before: Collection[Visit], after: dict[Address, Visit]
 ) -> dict[Address, Visit]:
-    """The earlier visits, without the topics that were just being created or deleted."""
+    """Return the earlier probe results without the topics that were being created or deleted."""
     passing: set[str] = set()
     for each in before:
         if after[each.address].obstacle is None:
@@ -97,7 +103,10 @@ def _with_lasting_differences(
 async def visit_all(
     addresses: Iterable[Address], visitor: Visitor, expected_ids: Collection[int] = ()
 ) -> dict[Address, Visit]:
-    """All at the same time. A node is recognised among `expected_ids` and those that it names."""
+    """Probe all addresses concurrently.
+
+    A node's id is identified among `expected_ids` and the node ids in its response.
+    """
     visits = (_visit(address, visitor, expected_ids) for address in dict.fromkeys(addresses))
     return {each.address: each for each in await asyncio.gather(*visits)}
 
@@ -119,14 +128,14 @@ async def _visit(address: Address, visitor: Visitor, expected_ids: Collection[in
     except RequestTimedOut:
         return visit._replace(obstacle=Obstacle.SILENT)
     except ChannelError:
-        # A SASL listener answers ApiVersions, and hangs up on the first other request.
+        # A SASL listener answers ApiVersions but closes the connection on any other request.
         mechanisms = await _mechanisms(address, visitor)
         obstacle = Obstacle.WANTS_LOGIN if mechanisms else Obstacle.CLOSED
         return visit._replace(obstacle=obstacle, detail=" or ".join(mechanisms))
 
 
 async def knock(address: Address, timeout_s: float) -> Visit:
-    """A visit that ends after the name and the port."""
+    """Probe an address with only a DNS lookup and a TCP connection."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):
@@ -169,7 +178,11 @@ async def _ask_about_cluster(channel: Channel, visit: Visit, timeout_s: float) -
 
 
 async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: float) -> int | None:
-    """No response says who sends it, but a node describes no other node's configs than its own."""
+    """Determine which of the candidate node ids is at the other end of a connection.
+
+    No response contains the sender's id, but a node rejects DescribeConfigs for any broker id
+    except its own.
+    """
     resources = [
         DescribeConfigsResource(
             resource_type=ResourceType.BROKER,
@@ -190,7 +203,7 @@ async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: flo
 
 
 async def _mechanisms(address: Address, visitor: Visitor) -> list[str]:
-    """Those that a listener with SASL names when it is asked for one that there is not."""
+    """Return a listener's SASL mechanisms by requesting a mechanism that does not exist."""
     try:
         with closing(await visitor.open(address)) as channel:
             request = SaslHandshakeRequest(mechanism="WHICH")
@@ -200,7 +213,7 @@ async def _mechanisms(address: Address, visitor: Visitor) -> list[str]:
     return sorted(answer.mechanisms)
 
 
-# --- what a port speaks instead
+# --- detecting which protocol a port uses
 
 
 async def _why_not_opened(
@@ -216,7 +229,7 @@ async def _why_not_opened(
         return Obstacle.WANTS_TLS, ""
     is_silent = any(isinstance(each.__context__ or each, TimeoutError) for each in causes)
     is_silent |= isinstance(causes[-1], RequestTimedOut)
-    # Who has not answered in time is probably frozen, and not worth the same time twice more.
+    # A server that timed out is probably frozen, so use a shorter timeout for further probes.
     timeout_s = visitor.timeout_s / 4 if is_silent else visitor.timeout_s
     if not visitor.uses_tls and await _speaks_tls(address, timeout_s):
         return Obstacle.WANTS_TLS, ""
@@ -244,7 +257,7 @@ async def _speaks_plainly(address: Address, timeout_s: float) -> bool:
 
 async def _speaks_tls(address: Address, timeout_s: float) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # Nothing is sent over this connection, so it does not matter who is at its other end.
+    # Nothing is sent over this connection, so the server's identity does not need to be verified.
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     loop = asyncio.get_running_loop()
     try:

@@ -1,1 +1,1 @@
-"""`minikafka acls`: who may do what."""
+"""The `minikafka acls` command, which lists, adds and removes ACLs."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka acls`, whose options are those of `kafka-acls.sh`."""
+"""Argument parser for `minikafka acls`. The options match those of `kafka-acls.sh`."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ RESOURCE_OPTIONS: Final = {
     "DELEGATION_TOKEN": "--delegation-token",
     "USER": "--user-principal",
 }
-"""By the name of the resource type, under which the option's values are stored."""
+"""The command-line option for each ACL resource type. The parser stores an option's values under
+the name of the resource type.
+"""
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser("minikafka acls", description="List, add and remove ACLs.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 

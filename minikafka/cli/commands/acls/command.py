@@ -1,4 +1,4 @@
-"""`minikafka acls`."""
+"""Implements the list, add and remove actions of `minikafka acls`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,9 @@ _OPERATIONS: Final[Mapping[str, str]] = {
     "DELEGATION_TOKEN": "DESCRIBE",
     "USER": "CREATE_TOKENS DESCRIBE_TOKENS",
 }
-"""What has a meaning for each type of resource, beside ALL. A broker stores any other as well."""
+"""The ACL operations that apply to each resource type, in addition to ALL. A broker also stores
+other combinations, but they have no effect.
+"""
 _KEYS: Final = (
     "resourceType",
     "resourceName",
@@ -52,7 +54,6 @@ _Resource = tuple[AclResourceType, str, PatternType]
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_admin(options, _ACTIONS)
 
 
@@ -108,7 +109,11 @@ def _resource_filters(options: Namespace) -> list[AclFilter]:
 
 
 def _acls(options: Namespace) -> list[Acl]:
-    """Each principal, host and operation on each resource. UsageError."""
+    """Return one ACL for each combination of principal, host, operation and resource in the
+    options.
+
+    Raises UsageError if the options are incomplete or contradictory.
+    """
     resources = _resources(options)
     whom: list[tuple[str, PermissionType, str]] = []
     if not resources:

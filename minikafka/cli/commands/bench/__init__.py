@@ -1,1 +1,1 @@
-"""`minikafka bench`: the experiments."""
+"""The `minikafka bench` command, which runs performance experiments."""

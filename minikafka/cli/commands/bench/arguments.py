@@ -1,4 +1,4 @@
-"""The command line of `minikafka bench`."""
+"""Argument parser for `minikafka bench`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from minikafka.cli.connecting.arguments import add_client_settings
 
 
 def parser() -> ArgumentParser:
-    """The actions list, run, report and profile."""
     found = ArgumentParser(
         "minikafka bench",
         description="Answer questions about Kafka with measurements and pictures.",
@@ -20,7 +19,8 @@ def parser() -> ArgumentParser:
     run = actions.add_parser("run", help="run experiments and store their results")
     run.add_argument("names", nargs="+", metavar="NAME", help="of an experiment, or `all`")
     run.add_argument("--full", action="store_true", help="longer loads, more rounds and sizes")
-    # No default from the environment: a cluster comes under load only if it is named here.
+    # The address has no default from the environment, so that a cluster is only put under load when
+    # the user names it explicitly.
     run.add_argument(
         "-b",
         "--bootstrap-server",

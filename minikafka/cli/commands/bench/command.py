@@ -1,4 +1,6 @@
-"""`minikafka bench`: list and run the experiments, report their results, profile a broker."""
+"""Implements `minikafka bench`, which lists and runs experiments, writes reports and profiles a
+broker.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,6 @@ T = TypeVar("T")
 
 
 def run(options: Namespace) -> int:
-    """Run the action that was asked for."""
     actions = {"list": _list, "run": _run, "report": _report, "profile": _profile}
     try:
         return actions[options.action](options)

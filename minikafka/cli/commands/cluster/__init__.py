@@ -1,1 +1,1 @@
-"""`minikafka cluster`: health, brokers, features, quorum and log directories."""
+"""The `minikafka cluster` command, which shows a cluster's state and changes its membership."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka cluster`."""
+"""Argument parser for `minikafka cluster`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka cluster", description="What a cluster is made of, and how it is."
     )

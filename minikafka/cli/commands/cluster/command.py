@@ -1,4 +1,6 @@
-"""`minikafka cluster`."""
+"""Implements the actions of `minikafka cluster` that describe brokers, features, the quorum, log
+directories and API versions.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,6 @@ _TOLD_AFTER_S: Final = 1.0
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_survey(options, _ACTIONS)
 
 
@@ -39,7 +40,8 @@ async def _describe(survey: Survey, options: Namespace) -> None:
     look = survey.aside()
     found = await cluster_overview(look)
     for gap in look.gaps:
-        if isinstance(gap.error, AuthorizationError):  # the brokers are told to anybody
+        # Any client may list the brokers, so the rest of the output is still valid.
+        if isinstance(gap.error, AuthorizationError):
             tell(f"minikafka cluster: the controller is not known: {gap.reason}")
         else:
             survey.miss(gap.subject, gap.error or gap.reason)
@@ -81,7 +83,11 @@ def _levels(words: list[str], option: str) -> dict[str, int]:
 
 
 async def _ask_quorum(survey: Survey) -> QuorumDescription:
-    """Only its leader answers, so silence is what a quorum without a majority says."""
+    """Describe the controller quorum, or raise ToolError if the request times out.
+
+    Only the quorum leader can answer, so a timeout usually means that a majority of the voters is
+    down.
+    """
     waiting = "minikafka cluster: waiting for the leader of the quorum"
     timer = asyncio.get_running_loop().call_later(_TOLD_AFTER_S, tell, waiting)
     try:

@@ -1,4 +1,7 @@
-"""`minikafka cluster health`: ends with 0 only if it has seen everything, and all is well."""
+"""Implements `minikafka cluster health`.
+
+The command exits with status 0 only if every check could be run and none found a problem.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from minikafka_client import TopicPartition
 
 
 async def show_health(survey: Survey, options: Namespace) -> None:
-    """Print what is wrong, and what is only worth knowing. ToolError if something is wrong."""
+    """Print the result of each health check. Raises ToolError if the cluster is unhealthy."""
     health = await cluster_health(survey)
     is_healthy = health.is_healthy and not survey.gaps
     faults, notes = _faults(health), _notes(health)
@@ -47,7 +50,8 @@ async def show_health(survey: Survey, options: Namespace) -> None:
 
 
 _Check = tuple[str, str, list[Any]]
-"""Its title, its key in JSON, and what it has found."""
+"""The result of one health check: its title, its JSON key, and the affected brokers or partitions.
+"""
 
 
 def _faults(health: Health) -> list[_Check]:

@@ -1,4 +1,4 @@
-"""`minikafka cluster retire`, `add-voter` and `remove-voter`: nodes come and go."""
+"""Implements the `retire`, `add-voter` and `remove-voter` actions of `minikafka cluster`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ _Listeners = dict[str, tuple[str, int]]
 
 
 async def retire(survey: Survey, options: Namespace) -> None:
-    """Move a broker's replicas away and, if it is stopped, unregister it. It can be run again."""
+    """Move all replicas off a broker, and unregister the broker if it is stopped.
+
+    It is safe to run this action again, for example after stopping the broker.
+    """
     node = options.node
     now = await look_at_replicas(survey)
     moves = plan_retirement(survey, now, node, allow_fewer_replicas=options.allow_fewer_replicas)
@@ -66,7 +69,7 @@ async def retire(survey: Survey, options: Namespace) -> None:
 
 
 async def add_voter(survey: Survey, options: Namespace) -> None:
-    """Let a controller vote that follows the quorum."""
+    """Add a controller that already replicates the metadata log to the set of voters."""
     if options.node_config is not None:
         node, listeners = _configured(options.node_config)
         if options.node not in (None, node):
@@ -104,7 +107,7 @@ def _listeners(words: list[str]) -> _Listeners:
 
 
 async def remove_voter(survey: Survey, options: Namespace) -> None:
-    """Take a voter out, if those that stay can go on without it."""
+    """Remove a voter from the quorum, provided that the remaining voters can form a majority."""
     node = options.node
     voter, staying = await voters.plan_voter_removal(survey, node)
     spare = (len(staying) - 1) // 2

@@ -1,1 +1,1 @@
-"""`minikafka configs`: settings of topics, brokers and groups."""
+"""The `minikafka configs` command, which manages the configs of topics, brokers and groups."""

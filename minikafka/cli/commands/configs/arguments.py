@@ -1,4 +1,4 @@
-"""The command line of `minikafka configs`."""
+"""Argument parser for `minikafka configs`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ KINDS: Final = ("topic", "broker", "broker-logger", "client-metrics", "group")
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser("minikafka configs", description="Describe and change configs.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 

@@ -1,4 +1,4 @@
-"""`minikafka configs`."""
+"""Implements the list, describe and alter actions of `minikafka configs`."""
 
 from __future__ import annotations
 
@@ -19,11 +19,10 @@ from minikafka.operations import Survey
 from minikafka_client import ConfigEntry, ConfigOperation, ConfigSource, ResourceType
 
 _DEFAULTS: Final = (ConfigSource.DEFAULT_CONFIG, ConfigSource.STATIC_BROKER_CONFIG)
-_SECRET: Final = "(secret)"  # what is shown, not a secret
+_SECRET: Final = "(secret)"  # This placeholder is printed instead of a sensitive value.
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_survey(options, _ACTIONS)
 
 

@@ -1,1 +1,1 @@
-"""`minikafka console`: a cluster in the browser."""
+"""The `minikafka console` command, which serves a live web view of a cluster."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka console`."""
+"""Argument parser for `minikafka console`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ TOKEN_VARIABLE: Final = "MINIKAFKA_CONSOLE_TOKEN"
 
 
 def parser() -> ArgumentParser:
-    """Which cluster, and who may do what."""
     found = ArgumentParser(
         "minikafka console", description="Show a cluster in the browser, as it moves."
     )

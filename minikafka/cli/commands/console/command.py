@@ -1,4 +1,7 @@
-"""`minikafka console`: serves until a signal comes. The cluster need not be up yet."""
+"""Implements `minikafka console`, which serves the web console until it receives a signal.
+
+The console can be started before the cluster is running.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from minikafka.cli.exits import OK
 
 
 def run(options: Namespace) -> int:
-    """Print the console's address, and serve."""
+    """Print the console's URL and serve requests until the process receives a signal."""
     client = configured_arguments(options, ADMIN)
     bootstrap = client.pop("bootstrap", options.bootstrap_server)
 

@@ -1,4 +1,7 @@
-"""Starts a console, for its own command and for `up`. Nobody else pays for its imports."""
+"""Starts the web console for `minikafka console` and `minikafka up`.
+
+The console is imported only when it is started, so that other commands start faster.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,11 @@ if TYPE_CHECKING:
 def running_console(
     bootstrap: str, port: int | None, breakable: Cluster | None = None, **more: Any
 ) -> Iterator[str]:
-    """The URL of a console with `more` of ConsoleOptions, which serves meanwhile. ToolError."""
+    """Run a console for the duration of the `with` block and yield its URL.
+
+    Extra keyword arguments are passed to `ConsoleOptions`. Raises ToolError if the console's
+    dependencies are not installed or the port is unavailable.
+    """
     try:
         from minikafka.console import ConsoleOptions, ConsoleThread
     except ModuleNotFoundError as error:

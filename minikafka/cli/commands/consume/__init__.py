@@ -1,1 +1,1 @@
-"""`minikafka consume`: records to stdout."""
+"""The `minikafka consume` command, which writes records to stdout."""

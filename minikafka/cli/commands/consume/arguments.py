@@ -1,4 +1,4 @@
-"""The command line of `minikafka consume`; the letters are kcat's."""
+"""Argument parser for `minikafka consume`. The short options match those of kcat."""
 
 from __future__ import annotations
 
@@ -21,7 +21,6 @@ offsets of -o:
 
 
 def parser() -> ArgumentParser:
-    """The options."""
     found = ArgumentParser(
         "minikafka consume",
         description="Read records and write them to stdout, by default their values.",

@@ -1,7 +1,8 @@
-"""`minikafka consume`: records to stdout.
+"""Implements `minikafka consume`, which writes records to stdout.
 
-In a group an offset is committed once the records before it have been written out: what a reader
-of the pipe has not got is read again by whoever comes next.
+In a consumer group, the command commits an offset only after the preceding records have been
+flushed to stdout. Records that could not be written are delivered again to the partition's next
+consumer.
 """
 
 from __future__ import annotations
@@ -47,14 +48,15 @@ from minikafka_client import (
 )
 
 _LOOK_MS: Final = 200
-"""How often to check whether the end was reached by records that are not returned, such as markers.
+"""How often to check for the end of a partition while no records arrive. The last offsets may
+belong to records that the consumer does not return, such as transaction markers.
 """
 _AGAIN_S: Final = 1.0
-"""How long a partition that could not be had is asked for again, while the others wait."""
+"""How long to retry an unavailable partition. The other partitions are not read during this time.
+"""
 
 
 def run(options: Namespace) -> int:
-    """Check the options, then consume."""
     if options.count is not None and options.count < 0:
         raise UsageError("-c wants a number that is not negative")
     if options.share is not None:
@@ -63,10 +65,12 @@ def run(options: Namespace) -> int:
 
 
 class _Consumption:
-    """One run. `_stops` has the offsets where partitions end, if they do; `_done` what is through.
+    """The state of one run of `minikafka consume`.
 
-    `_written` is what went into stdout's buffer, `_done` what has left it.
-    `_missing` are the partitions whose leaders do not answer; the others are read without them.
+    `_stops` holds the offset at which to stop reading each partition, if there is one. `_written`
+    holds the offsets up to which records were written to stdout's buffer, and `_done` the offsets
+    up to which they were flushed. `_missing` holds the partitions whose leaders do not respond. The
+    command keeps reading the other partitions.
     """
 
     def __init__(self, options: Namespace) -> None:
@@ -93,7 +97,9 @@ class _Consumption:
         _check(options, self._range, self._arguments.get("group"))
 
     async def run(self) -> int:
-        """Consume until there is a reason to end."""
+        """Consume until the record count or the end offsets are reached, and return the exit
+        status.
+        """
         if self._left == 0:
             return OK
         bootstrap = self._bootstrap
@@ -135,14 +141,19 @@ class _Consumption:
                 async with until_reader_goes(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
             except asyncio.CancelledError:
-                self._flush()  # and so it is committed when the consumer leaves its group
+                # The flushed offsets are committed when the consumer leaves its group.
+                self._flush()
                 raise
             finally:
                 progress.end()
             await self._commit()
 
     async def _tell_what_is_not_there(self, topics: list[str]) -> None:
-        """Asking for a topic as consumers do may create it: a mistyped name shall be noticed."""
+        """Warn about each topic that does not exist.
+
+        A consumer's metadata request may create the topic automatically, which would hide a
+        mistyped name.
+        """
         for name, topic in (await self._survey.admin.describe_topics(topics)).items():
             if (
                 isinstance(topic, BrokerError)
@@ -152,7 +163,9 @@ class _Consumption:
                 tell(f"minikafka consume: {text}")
 
     async def _require_coordinator(self) -> None:
-        """IncompleteError if the group's offsets lie in a partition without a leader."""
+        """Raise IncompleteError if the `__consumer_offsets` partition of the group has no
+        leader.
+        """
         survey, group = self._survey.aside(), self._arguments["group"]
         topics = await describe_topics(self._survey, [OFFSETS_TOPIC], if_exists=True)
         if any(each.leader < 0 for topic in topics.values() for each in topic.partitions.values()):
@@ -160,10 +173,10 @@ class _Consumption:
         if survey.gaps:
             raise IncompleteError(gap_lines(survey.gaps))
 
-    # --- partitions that are taken by hand
+    # --- manual assignment
 
     async def _places(self, topics: list[str]) -> list[TopicPartition]:
-        """Raises BrokerError for a topic that is not there."""
+        """Return the partitions to read. Raises BrokerError if a topic does not exist."""
         places = []
         for topic in topics:
             there = await self._consumer.partitions(topic)
@@ -179,14 +192,14 @@ class _Consumption:
         async def are_known() -> bool:
             return len(await describe_topics(survey, names, if_exists=True)) == len(names)
 
-        await survey.until(are_known)  # a topic may have been made just now, at another broker
+        await survey.until(are_known)  # A new topic may not be known to every broker yet.
         self._missing.update(places)
         await self._take(places, survey)
         _tell_gaps(survey)
         self._assigned_once = True
 
     async def _take(self, places: list[TopicPartition], survey: Survey) -> None:
-        """Begin to read those of the partitions whose leaders tell where."""
+        """Assign and start reading each of the partitions whose leader reports its offsets."""
         consumer, wanted = self._consumer, self._range
         logs = await log_ranges(survey, places, read_committed=self._reads_committed)
         if wanted.offset is not None and wanted.offset < 0 and logs:
@@ -203,7 +216,9 @@ class _Consumption:
         self._missing.difference_update(found)
 
     def _scout(self) -> Consumer:
-        """A consumer that reads as ours does, but never waits at the end of a log."""
+        """Create a second consumer with the same isolation level and a very short fetch wait
+        time.
+        """
         return Consumer(
             self._bootstrap,
             start="earliest",
@@ -218,7 +233,7 @@ class _Consumption:
             self._missing.update(places)
             _tell_gaps(survey)
 
-    # --- in a group
+    # --- group assignment
 
     async def _assigned(self, places: list[TopicPartition]) -> None:
         if self._ends:
@@ -236,7 +251,7 @@ class _Consumption:
                 table.pop(place, None)
 
     async def _commit(self) -> None:
-        """Commit the offsets of printed records. After a failure they are consumed again."""
+        """Commit the offsets of the flushed records. If the commit fails, print a warning."""
         new = {
             place: offset
             for place, offset in self._done.items()
@@ -277,7 +292,7 @@ class _Consumption:
         self._flush()
 
     async def _is_at_end(self) -> bool:
-        """Whether every partition has been read up to its stop."""
+        """Return whether every available partition has been read up to its stop offset."""
         if not self._ends or not self._assigned_once:
             return False
         consumer = self._consumer
@@ -294,7 +309,7 @@ class _Consumption:
         return True
 
     def _write(self, batch: FetchedBatch) -> int:
-        """Write a batch, or what of it is wanted; how many records that were."""
+        """Write the requested records of a batch to stdout and return how many were written."""
         place = TopicPartition(batch.topic, batch.partition)
         stop = self._stops.get(place)
         whole = (stop is None or batch.next_offset <= stop) and (
@@ -340,7 +355,7 @@ def _check(options: Namespace, wanted: Range, group: str | None) -> None:
 
 
 def _start(reset: str | None, wanted: Range) -> Any:
-    """earliest or latest, for partitions where nothing says better."""
+    """Return "earliest" or "latest" as the start position for partitions without a known offset."""
     if wanted.word in (None, STORED):
         return reset if reset in ("earliest", "latest") else "latest"
     return "latest" if wanted.word == END else "earliest"

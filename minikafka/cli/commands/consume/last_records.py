@@ -1,7 +1,8 @@
-"""Where the last N records of a partition begin.
+"""Finds the offset at which the last N records of a partition begin.
 
-Not N before the end: offsets also go to transaction markers, to aborted records and to those that
-compaction has removed. So the end of the log is read, and ever more of it until N are seen.
+Subtracting N from the end offset is not enough, because transaction markers, aborted records and
+records removed by compaction also use up offsets. This module reads increasingly large ranges from
+the end of the log until it has seen N records.
 """
 
 from __future__ import annotations
@@ -20,9 +21,10 @@ _LOOK_MS: Final = 20
 async def last_records_start(
     survey: Survey, scout: Consumer, logs: Mapping[TopicPartition, range], count: int
 ) -> dict[TopicPartition, int]:
-    """The offset of the `count`th record from the end of each log, or its first offset.
+    """Return the offset of the `count`th record from the end of each log.
 
-    `scout` is a consumer for this alone. A partition that it cannot read is a gap.
+    If a log has fewer records, return its start offset. `scout` must be a consumer that is used for
+    nothing else. A partition that cannot be read is omitted and recorded in `survey.gaps`.
     """
     starts = {}
     missing = dict.fromkeys(logs, count)
@@ -48,7 +50,7 @@ async def _read(
     windows: Mapping[TopicPartition, range],
     at_most: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, deque[int]]:
-    """The offsets of the last records in each window."""
+    """Read each partition's offset range and return the offsets of its last `at_most` records."""
     found = {place: deque[int](maxlen=at_most[place]) for place in windows}
     reading = {place: window.start for place, window in windows.items() if window}
     scout.assign(reading)
@@ -70,7 +72,10 @@ async def _read(
 
 
 async def is_given_up(survey: Survey, consumer: Consumer, place: TopicPartition) -> bool:
-    """Whether fetches of the partition have failed for too long; then it is a gap."""
+    """Return whether fetches from the partition have been failing for too long.
+
+    If so, also record the partition as unavailable in `survey.gaps`.
+    """
     stall = consumer.stalls().get(place)
     if (
         stall is None

@@ -1,4 +1,4 @@
-"""`-o` of `consume`: words for offsets, and what they mean in a partition."""
+"""Parses the `-o` option of `minikafka consume` and resolves it to offsets in each partition."""
 
 from __future__ import annotations
 
@@ -29,7 +29,11 @@ _WORDS: Final = {
 
 
 class Range(NamedTuple):
-    """Where to start: a word, an offset (negative: from the end), or a time; where to stop."""
+    """The range of records to consume.
+
+    The start is a keyword such as "beginning", an offset, or a timestamp. A negative offset counts
+    records from the end. `until_ms` is the timestamp at which to stop.
+    """
 
     word: str | None = None
     offset: int | None = None
@@ -38,12 +42,15 @@ class Range(NamedTuple):
 
     @property
     def is_said(self) -> bool:
-        """Whether a start was given."""
+        """Whether the user specified a start position."""
         return (self.word, self.offset, self.from_ms) != (None, None, None)
 
 
 def parse_range(words: Iterable[str]) -> Range:
-    """All words of `-o` together. UsageError."""
+    """Combine all values of the `-o` option into one range.
+
+    Raises UsageError for invalid values.
+    """
     found = Range()
     for word in words:
         if word.startswith("e@") and found.until_ms is None:
@@ -66,7 +73,7 @@ def parse_range(words: Iterable[str]) -> Range:
 async def log_ranges(
     survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
 ) -> dict[TopicPartition, range]:
-    """The offsets that can be read now, of the partitions whose leaders tell."""
+    """Return the range of readable offsets for each partition whose leader responds."""
     first = await offsets_at(survey, places, EARLIEST)
     ends = await offsets_at(survey, first, LATEST, read_committed=read_committed)
     return {place: range(first[place].offset, end.offset) for place, end in ends.items()}
@@ -75,7 +82,10 @@ async def log_ranges(
 async def starts(
     survey: Survey, consumer: Consumer, logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:
-    """The first offset to read in each log, but for `-N`. `reset`: earliest or latest."""
+    """Return the first offset to read in each partition. This function does not handle `-o -N`.
+
+    `reset` is "earliest" or "latest" and applies to partitions without a committed offset.
+    """
     first = {place: log.start for place, log in logs.items()}
     end = {place: log.stop for place, log in logs.items()}
     if wanted.word == STORED and logs:
@@ -88,7 +98,10 @@ async def starts(
 
 
 async def stops(survey: Survey, logs: Logs, wanted: Range) -> dict[TopicPartition, int]:
-    """The first offset not to read in each log: where it ends now, or the time of `e@`."""
+    """Return the offset at which to stop reading each partition.
+
+    This is the current end of the log, or the first offset at or after the time given with `-o e@`.
+    """
     if wanted.until_ms is None:
         return {place: log.stop for place, log in logs.items()}
     return await _at_time(survey, logs, wanted.until_ms)

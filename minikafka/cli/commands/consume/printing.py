@@ -1,4 +1,4 @@
-"""What `consume` prints of a record."""
+"""Formats records for the output of `minikafka consume`."""
 
 from __future__ import annotations
 
@@ -12,14 +12,17 @@ from minikafka_client import ConsumerRecord
 
 
 def plain_delimiter(options: Namespace) -> bytes | None:
-    """What follows each value, if values are all that is printed."""
+    """Return the record delimiter if the options print only raw values, otherwise None."""
     if options.json or options.format is not None or options.key_delimiter is not None:
         return None
     return None if options.null else unescape(options.delimiter)
 
 
 def record_printer(options: Namespace) -> Callable[[ConsumerRecord], bytes]:
-    """The function that makes of a record what the options ask for. UsageError."""
+    """Return a function that formats a record according to the options.
+
+    Raises UsageError if the format string is invalid.
+    """
     if options.json:
         return lambda record: record_json(*record).encode() + b"\n"
     null = NULL if options.null else b""

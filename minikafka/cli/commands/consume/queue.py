@@ -1,7 +1,7 @@
-"""`minikafka consume --share`: as one of the workers of a share group (KIP-932).
+"""Implements `minikafka consume --share`, which consumes as a member of a share group (KIP-932).
 
-A record is accepted once it has been written out. What a reader of the pipe has not got is released
-at the end, and goes to another worker.
+The command accepts a record only after flushing it to stdout. Records that could not be written are
+released on exit, so that the broker delivers them to another member.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _STARTS: Final = {None: None, BEGINNING: "earliest", END: "latest"}
 
 
 async def work_on_queue(options: Namespace) -> int:
-    """Print and accept records, until there is a reason to end."""
+    """Print and accept records from a share group, and return the exit status."""
     wanted = parse_range(options.offsets)
     if wanted.word not in _STARTS or wanted[1:] != (None, None, None):
         raise UsageError("-o with --share: beginning or end, for a queue that has not begun")
@@ -50,7 +50,7 @@ async def work_on_queue(options: Namespace) -> int:
         group=options.share,
         start=_STARTS[wanted.word],
         acknowledgement="explicit",
-        # Each record that is acquired and not printed has one delivery less.
+        # Acquiring a record without printing it would waste one of its delivery attempts.
         max_records=min(options.count or _AT_A_TIME, _AT_A_TIME),
         **arguments,
     )
@@ -84,7 +84,10 @@ async def _pump(
 
 
 async def _is_done(worker: ShareConsumer[bytes, bytes]) -> bool:
-    """Whether the queue has no backlog, also none that others hold. ToolError if it is stuck."""
+    """Return whether the share group has no records left, including records held by other members.
+
+    Raises ToolError if the consumer reports a problem that prevents progress.
+    """
     if worker.problem is not None:
         raise ToolError(worker.problem)
     await worker.commit()

@@ -1,1 +1,1 @@
-"""`minikafka doctor`."""
+"""The `minikafka doctor` command, which diagnoses problems in a cluster or node."""

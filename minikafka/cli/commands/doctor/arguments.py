@@ -1,4 +1,4 @@
-"""The command line of `minikafka doctor`."""
+"""Argument parser for `minikafka doctor`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from minikafka.cli.connecting.arguments import add_admin_connection
 
 
 def parser() -> ArgumentParser:
-    """The options."""
     found = ArgumentParser(
         "minikafka doctor",
         description="Follow a client's way to a cluster, look at its health, and say what to "

@@ -1,4 +1,4 @@
-"""`minikafka doctor`: runs an examination and prints its report."""
+"""Implements `minikafka doctor`, which examines a cluster or node and prints a report."""
 
 from __future__ import annotations
 
@@ -25,7 +25,6 @@ from minikafka.runtime.printable import printable
 
 
 def run(options: Namespace) -> int:
-    """Examine what the options name."""
     if not 0 < options.timeout < math.inf:
         raise UsageError("--timeout wants more than 0 seconds")
     if options.file is None and (options.overrides or options.cluster_id or options.user):
@@ -35,9 +34,10 @@ def run(options: Namespace) -> int:
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     limits = {"timeout_s": options.timeout, "watch_s": options.watch}
-    # What clients would log while they try is what the report says.
+    # The clients' warnings about failed attempts would only duplicate the report.
     logging.disable(logging.ERROR)
-    # No process ends before its lookups of names do, and glibc's try each server for 10 s.
+    # The process cannot exit while a DNS lookup is pending, and by default glibc waits 10 s for
+    # each name server.
     os.environ.setdefault("RES_OPTIONS", f"timeout:{math.ceil(options.timeout / 2)} attempts:1")
 
     async def work() -> int:
@@ -91,7 +91,7 @@ def _print(report: Report) -> None:
 
 
 def _paragraph(lead: str, text: str) -> None:
-    """One line; on a terminal it is folded between words."""
+    """Print `lead` and `text` as one line. On a terminal, wrap the line at word boundaries."""
     line = lead + printable(text)
     if sys.stdout.isatty():
         line = textwrap.fill(

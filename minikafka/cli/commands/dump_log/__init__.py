@@ -1,6 +1,6 @@
-"""`minikafka dump-log`: log files as text, line for line as Kafka's kafka-dump-log prints them.
+"""The `minikafka dump-log` command, which prints log files in the format of kafka-dump-log.
 
-`segments` reads logs and metadata snapshots, `indexes` the other files of a segment, `decoders`
-knows what is in the records of Kafka's own topics, `entries` are the things that get printed: each
-has a text and a JSON form.
+The `segments` module reads log segments and metadata snapshots, and `indexes` reads the other files
+of a partition. `decoders` decodes the records of Kafka's internal topics. `entries` defines the
+output lines, each of which has a text form and a JSON form.
 """

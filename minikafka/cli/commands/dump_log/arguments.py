@@ -1,4 +1,4 @@
-"""The command line of `minikafka dump-log`: the options of Kafka's kafka-dump-log, and `--json`."""
+"""Argument parser for `minikafka dump-log`. It accepts kafka-dump-log's options and `--json`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,6 @@ _DECODERS: Final = {
 
 
 def parser() -> ArgumentParser:
-    """The options; `decoder` is one of the keys above or None."""
     found = ArgumentParser(
         "minikafka dump-log",
         description="Print what is in log segments, indexes, snapshots and checkpoints.",

@@ -1,4 +1,4 @@
-"""Runs over the files of the command line and prints what `segments` and `indexes` make of them."""
+"""Implements `minikafka dump-log`, which prints the contents of each file on the command line."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _Dump = Callable[[LogFile], Iterator[Entry]]
 
 
 def run(options: Namespace) -> int:
-    """Print every file; 1 when one of them is damaged."""
+    """Print every file. Return exit status 1 if any file is damaged."""
     paths = [*options.paths, *(options.files or "").split(",")]
     paths = [path.strip() for path in paths if path.strip()]
     if not paths:
@@ -50,7 +50,7 @@ def run(options: Namespace) -> int:
 
 
 def _dumps(options: Namespace, findings: Findings) -> dict[str, _Dump]:
-    """What to do with a file, by its suffix or name."""
+    """Return the dump function for each supported file suffix or file name."""
     segment = SegmentDump(
         findings,
         with_records=options.deep_iteration,

@@ -1,10 +1,15 @@
-"""What a dump finds wrong, kept until the end as Kafka's tool does, grouped by file."""
+"""Collects the problems found during a dump. As in Kafka's tool, they are printed at the end,
+grouped by file.
+"""
 
 from __future__ import annotations
 
 
 class Findings:
-    """Lines for stderr. `damaged` is whether any of them is damage: gaps in offsets are none."""
+    """The problems found during a dump, to be printed on stderr.
+
+    `damaged` is true if any problem indicates corruption. Gaps between offsets are not corruption.
+    """
 
     def __init__(self) -> None:
         self.damaged = False
@@ -12,36 +17,40 @@ class Findings:
         self._mismatches: dict[str, list[str]] = {}
 
     def gap(self, path: str, last_offset: int, offset: int) -> None:
-        """Compacted away, or a file's first record: worth a line, not wrong."""
+        """Record a gap between offsets. Gaps are normal after compaction and at the start of a
+        file.
+        """
         title = f"Non-consecutive offsets in {path}"
         self._gaps.setdefault(title, []).append(f"{last_offset} is followed by {offset}")
 
     def index_mismatch(self, path: str, index_offset: int, log_offset: int) -> None:
-        """The batch at an index entry's position does not end with its offset."""
+        """Record that an index entry points to a batch whose last offset differs from the
+        entry's.
+        """
         line = f"Index offset: {index_offset}, log offset: {log_offset}"
         self._add(f"Mismatches in :{path}", line)
 
     def time_mismatch(self, path: str, index_ms: int, log_ms: int) -> None:
-        """The batch that a time index entry names has another largest timestamp."""
+        """Record that a time index entry does not match the largest timestamp of its batch."""
         line = f"Index timestamp: {index_ms}, log timestamp: {log_ms}"
         self._add(f"Found timestamp mismatch in :{path}", line)
 
     def time_disorder(self, path: str, index_ms: int, before_ms: int) -> None:
-        """The timestamps of a time index do not grow."""
+        """Record that the timestamps in a time index are not increasing."""
         line = f"Index timestamp: {index_ms}, Previously indexed timestamp: {before_ms}"
         self._add(f"Found out of order timestamp in :{path}", line)
 
     def offset_not_found(self, path: str, index_offset: int, log_offset: int) -> None:
-        """No batch ends with the offset of a time index entry."""
+        """Record that no batch ends at the offset of a time index entry."""
         title = "The following indexed offsets are not found in the log."
         self._add(title, f"Indexed offset: {index_offset}, found log offset: {log_offset}")
 
     def damage(self, path: str, where: str, reason: str) -> None:
-        """Anything else that is broken."""
+        """Record any other kind of corruption in a file."""
         self._add(f"{path}: damaged", f"{where}: {reason}")
 
     def lines(self) -> list[str]:
-        """All that was found, each title followed by its cases."""
+        """Return the report as lines. Each heading is followed by its indented problems."""
         out = []
         for titles in (self._mismatches, self._gaps):
             for title, cases in titles.items():

@@ -1,7 +1,8 @@
-"""What is in the records of Kafka's own topics, as the JSON that Kafka's tool prints.
+"""Decodes the records of Kafka's internal topics into the JSON that kafka-dump-log prints.
 
-A decoder takes a record and returns (key, payload), each a JSON value, `DELETED` for a tombstone,
-a plain sentence for what is unknown, or None for nothing to show.
+A decoder takes a record and returns a (key, payload) pair. Each element is a JSON object, `DELETED`
+for a tombstone, an explanatory sentence for an unknown record type, or None if there is nothing to
+print.
 """
 
 from __future__ import annotations
@@ -30,12 +31,14 @@ _CONSUMER_PROTOCOL: Final = "consumer"
 
 
 def decoder_named(name: str) -> Decoder:
-    """By the name of its option."""
+    """Return the decoder that the option `--NAME-decoder` selects."""
     return _DECODERS[name]
 
 
 def _coordinator(schemas: Schemas) -> Decoder:
-    """For topics whose keys begin with a record type and whose values with a version."""
+    """Return a decoder for a coordinator topic. In these topics, each key starts with a record type
+    and each value starts with a version.
+    """
 
     def decode_entry(record: Record) -> tuple[Shown, Shown]:
         if record.key is None:
@@ -64,7 +67,9 @@ def _value_json(value: Message, version: int) -> dict[str, Any]:
 
 
 def _embedded(cls: type[Message], data: bytes) -> Any:
-    """A message behind its int16 version, as members of classic groups exchange them."""
+    """Decode a subscription or assignment of a classic group member, prefixed by an int16
+    version.
+    """
     if not data:
         return None
     version = min(int.from_bytes(data[:2], "big", signed=True), cls.versions[1])

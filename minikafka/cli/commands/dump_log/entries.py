@@ -1,4 +1,7 @@
-"""What a dump consists of; `text` is Kafka's line, `data` the JSON object."""
+"""The kinds of output line that `minikafka dump-log` prints.
+
+For each entry, `text` is the line in Kafka's format and `data` is the object printed with `--json`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ Json = dict[str, Any]
 
 
 class Entry(Protocol):
-    """One line of a dump."""
+    """One line of `minikafka dump-log` output."""
 
     @property
     def text(self) -> str: ...
@@ -24,14 +27,14 @@ class Entry(Protocol):
 
 
 class Note(NamedTuple):
-    """A sentence, such as that an index is empty."""
+    """An informational line of output, for example a note that an index is empty."""
 
     text: str
     data: Json
 
 
 class BatchEntry(NamedTuple):
-    """A batch's header."""
+    """The output line for the header of a record batch."""
 
     position: int
     header: BatchHeader
@@ -74,9 +77,10 @@ class BatchEntry(NamedTuple):
 
 
 class RecordEntry(NamedTuple):
-    """A record. `control` is what a control record says, `key` and `payload` what is shown.
+    """The output line for one record.
 
-    `with_metadata` is off when only keys and values are wanted.
+    `control` is the decoded content of a control record. `key` and `payload` are the texts to
+    print. If `with_metadata` is false, the text form contains only the key and the value.
     """
 
     header: BatchHeader
@@ -140,7 +144,9 @@ class RecordEntry(NamedTuple):
 
 
 class Row(NamedTuple):
-    """An entry of an index, a producer's state and the like: named numbers in Kafka's order."""
+    """An output line that consists of named values, such as an index entry. The fields are in the
+    order in which Kafka prints them.
+    """
 
     kind: str
     fields: Json
@@ -155,7 +161,9 @@ class Row(NamedTuple):
 
 
 class ProducerRow(NamedTuple):
-    """A producer's state in a `.snapshot`; `batch` is its last one, if it is known."""
+    """The output line for a producer's state in a `.snapshot` file. `batch` describes the
+    producer's last batch, if that is known.
+    """
 
     fields: Json
     transaction_first_offset: int | None
@@ -184,22 +192,22 @@ class ProducerRow(NamedTuple):
 
 
 def compact_json(value: Any) -> str:
-    """JSON as Kafka's tools print it: no spaces, no escapes but the needed."""
+    """Serialize a value as Kafka's tools do, without spaces and without escaping non-ASCII text."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
 def optional_long(value: int | None) -> str:
-    """As Java prints an OptionalLong."""
+    """Format a value in the way that Java prints an `OptionalLong`."""
     return "OptionalLong.empty" if value is None else f"OptionalLong[{value}]"
 
 
 def timestamp_type(header: BatchHeader) -> str:
-    """CreateTime or LogAppendTime."""
+    """Return the batch's timestamp type, "CreateTime" or "LogAppendTime"."""
     return "CreateTime" if header.timestamp_type == CREATE_TIME else "LogAppendTime"
 
 
 def codec_name(codec: int) -> str:
-    """The codec's name, its number if there is none."""
+    """Return the name of a compression codec, or its number if the codec is unknown."""
     return Codec(codec).name.lower() if codec in tuple(Codec) else str(codec)
 
 

@@ -1,4 +1,4 @@
-"""Files of a log directory, opened for reading only and mapped, however large they are."""
+"""Read-only, memory-mapped access to the files in a log directory."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from minikafka.cli.exits import ToolError
 
 
 class LogFile:
-    """`path` as it was given, its `content`; `base_offset` is in the names of all but a few."""
+    """A memory-mapped file from a log directory. `path` is the path as the user gave it."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -22,21 +22,25 @@ class LogFile:
 
     @property
     def suffix(self) -> str:
-        """`.log`, `.index` … ; empty for a file without."""
+        """The file name extension, such as `.log` or `.index`, or an empty string if there is
+        none.
+        """
         return Path(self.name).suffix
 
     @property
     def base_offset(self) -> int:
-        """The number that the name begins with. ToolError when there is none."""
+        """The offset at the start of the file name. Raises ToolError if the name has no offset."""
         number = self.name.partition(".")[0]
         if not number.isdecimal():
             raise ToolError(f"{self.path}: the name does not begin with an offset")
         return int(number)
 
     def read(self, size: int, position: int) -> bytes:
-        """Up to `size` bytes from `position`."""
+        """Return up to `size` bytes, starting at `position`."""
         return bytes(self.content[position : position + size])
 
     def beside(self, suffix: str) -> LogFile:
-        """The file of the same segment with another suffix. OSError if there is none."""
+        """Open the file of the same segment that has the given suffix. Raises OSError if it is
+        missing.
+        """
         return LogFile(str(Path(self.path).with_suffix(suffix)))

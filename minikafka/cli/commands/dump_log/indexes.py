@@ -1,4 +1,6 @@
-"""The files beside a `.log`: indexes compared with it, aborted transactions, producers, epochs."""
+"""Dumps offset indexes, time indexes, transaction indexes, producer snapshots and leader epoch
+checkpoints. Offset and time indexes are also verified against their log segment.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,9 @@ _TIME_ENTRY = Struct(">qi")
 
 
 class IndexDump:
-    """How indexes are to be printed: entries, only what is wrong with them, or only a check."""
+    """Dumps offset and time indexes. Depending on the options, it prints all entries, reports only
+    mismatches, or runs only a sanity check.
+    """
 
     def __init__(self, findings: Findings, *, sanity_only: bool, verify_only: bool) -> None:
         self._findings = findings
@@ -30,7 +34,7 @@ class IndexDump:
         self._verify_only = verify_only
 
     def offset_index(self, file: LogFile) -> Iterator[Entry]:
-        """`.index`: each entry, compared with the batch at its position."""
+        """Yield the entries of an `.index` file and verify each against the batch it points to."""
         base, log = file.base_offset, file.beside(".log")
         entries = _whole_entries(file, _OFFSET_ENTRY)
         if not entries:
@@ -42,7 +46,7 @@ class IndexDump:
         for number, (relative, position) in enumerate(entries):
             offset = base + relative
             if number and not relative:
-                return  # the zeros of an index that was never trimmed
+                return  # The rest of the file is zero padding in an index that was never trimmed.
             found = _first_batch(log, position)
             if found is None or found[1].last_offset != offset:
                 last = -1 if found is None else found[1].last_offset
@@ -51,7 +55,9 @@ class IndexDump:
                 yield Row("index entry", {"offset": offset, "position": position})
 
     def time_index(self, file: LogFile) -> Iterator[Entry]:
-        """`.timeindex`: each entry, compared with the batch that ends with its offset."""
+        """Yield the entries of a `.timeindex` file and verify each against the batch at its
+        offset.
+        """
         base, log = file.base_offset, file.beside(".log")
         entries = _whole_entries(file, _TIME_ENTRY)
         if self._sanity_only:
@@ -94,7 +100,7 @@ class IndexDump:
             self._findings.time_disorder(file.path, timestamp, before)
 
     def _sanity(self, file: LogFile, entry_bytes: int, what: str, sound: bool) -> Iterator[Entry]:
-        """The check that decides in Kafka whether a starting broker makes the index anew."""
+        """Run the sanity check that Kafka uses at startup to decide whether to rebuild an index."""
         size = len(file.content)
         if size % entry_bytes:
             self._findings.damage(
@@ -107,7 +113,7 @@ class IndexDump:
 
 
 def aborted_transactions(file: LogFile, findings: Findings) -> Iterator[Entry]:
-    """`.txnindex`."""
+    """Yield the aborted transactions in a `.txnindex` file."""
     try:
         for each in decode_aborted(bytes(file.content)):
             fields = {
@@ -123,7 +129,7 @@ def aborted_transactions(file: LogFile, findings: Findings) -> Iterator[Entry]:
 
 
 def producers(file: LogFile, findings: Findings) -> Iterator[Entry]:
-    """`.snapshot`."""
+    """Yield the producer states in a `.snapshot` file."""
     try:
         states = decode_snapshot(bytes(file.content))
     except ValueError as error:
@@ -134,7 +140,7 @@ def producers(file: LogFile, findings: Findings) -> Iterator[Entry]:
 
 
 def leader_epochs(file: LogFile, findings: Findings) -> Iterator[Entry]:
-    """`leader-epoch-checkpoint`."""
+    """Yield the entries of a `leader-epoch-checkpoint` file."""
     try:
         for epoch, start_offset in decode_leader_epochs(bytes(file.content)):
             yield Row("leader epoch", {"epoch": epoch, "startOffset": start_offset})
@@ -176,7 +182,7 @@ def _first_batch(log: LogFile, position: int) -> tuple[int, BatchHeader] | None:
     try:
         return next(walk(log.content, position), None) if position >= 0 else None
     except CorruptRecordError:
-        return None  # told as a mismatch; the log's own dump tells what is there
+        return None  # The caller reports a mismatch. Dumping the log itself shows the damage.
 
 
 def _batch_reaching(log: LogFile, start: int, offset: int) -> tuple[int, BatchHeader] | None:
@@ -185,7 +191,7 @@ def _batch_reaching(log: LogFile, start: int, offset: int) -> tuple[int, BatchHe
             if header.last_offset >= offset:
                 return position, header
     except CorruptRecordError:
-        pass  # as above
+        pass  # The caller reports that the offset was not found.
     return None
 
 
@@ -194,5 +200,5 @@ def _largest_timestamp(log: LogFile, position: int, header: BatchHeader) -> int:
     try:
         stamps = [record.timestamp for record in decode_records(batch)]
     except CorruptRecordError:
-        return NO_TIMESTAMP  # as above
+        return NO_TIMESTAMP  # The caller reports a timestamp mismatch.
     return max(stamps, default=NO_TIMESTAMP)

@@ -1,4 +1,4 @@
-"""Logs and metadata snapshots: their batches, and what is in them."""
+"""Dumps the batches and records of log segments and metadata snapshots."""
 
 from __future__ import annotations
 
@@ -43,7 +43,10 @@ _CONTROL_MESSAGES: Final[dict[int, tuple[str, type[Message]]]] = {
 
 
 class SegmentDump:
-    """How logs are to be printed; `decoder` implies contents, contents imply records."""
+    """Dumps log segments with the given level of detail.
+
+    Setting `decoder` implies `with_contents`, and `with_contents` implies `with_records`.
+    """
 
     def __init__(
         self,
@@ -64,14 +67,16 @@ class SegmentDump:
         self._last_offset = -1
 
     def entries(self, file: LogFile) -> Iterator[Entry]:
-        """The file's title, batches and records, in order, also those behind damage."""
+        """Yield the file's heading, batches and records in order, continuing past damaged
+        regions.
+        """
         title = _title(file)
         if title is not None:
             yield title
         self._last_offset = -1
         size = len(file.content)
         limit = size if self._max_bytes is None else self._max_bytes
-        # The batches of a snapshot count from 0, whatever its name says.
+        # Offsets in a snapshot start at 0, regardless of the offset in the file name.
         base_offset = 0 if file.suffix == SNAPSHOT_SUFFIX else file.base_offset
         for part in scan_for_damage(file.read, 0, size, base_offset):
             if part.position + part.size > limit:
@@ -82,7 +87,11 @@ class SegmentDump:
                 yield from self._damage(file, part)
 
     def _damage(self, file: LogFile, damage: Damage) -> Iterator[Entry]:
-        """Batches that only fail their CRC are printed as in Kafka; other bytes are counted."""
+        """Yield the entries for a damaged region of the file.
+
+        As in Kafka, batches that only fail the CRC check are printed. For any other bytes, only
+        their number is reported.
+        """
         start, end = damage.position, damage.position + damage.size
         try:
             for position, header in walk(file.content[:end], start):
@@ -144,13 +153,15 @@ def _title(file: LogFile) -> Note | None:
             {"kind": "snapshot", "endOffset": end_offset, "epoch": epoch},
         )
     if not file.name.endswith(".log"):
-        return None  # bootstrap.checkpoint: its name tells nothing
+        return None  # A name such as bootstrap.checkpoint contains no offset.
     start = file.base_offset
     return Note(f"Log starting offset: {start}", {"kind": "log", "startOffset": start})
 
 
 def _control(record: Record) -> tuple[str, Json | None]:
-    """What a control record says: a title, and its fields if it is a message."""
+    """Decode a control record into a title and its fields. The fields are None for transaction
+    markers and unknown types.
+    """
     kind = decode_control_key(record.key)
     marker = decode_end_transaction(record.key, record.value)
     if marker is not None:

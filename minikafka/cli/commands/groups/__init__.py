@@ -1,1 +1,1 @@
-"""`minikafka groups`: groups of every kind, and their offsets."""
+"""The `minikafka groups` command, which manages groups of every type and their offsets."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka groups`."""
+"""Argument parser for `minikafka groups`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ _TYPES = ("classic", "consumer", "share", "streams")
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka groups", description="List and describe groups, change and delete their offsets."
     )

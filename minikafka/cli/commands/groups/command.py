@@ -1,4 +1,6 @@
-"""`minikafka groups`: which groups there are, who is in them, and how far behind they are."""
+"""Implements the actions of `minikafka groups` that list, describe and delete groups and show their
+lag.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,6 @@ _OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "member"
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "describe" and bool(options.groups) == options.all_groups:
         raise UsageError("which GROUP? Name some, or give --all-groups")
     return run_survey(options, _ACTIONS)

@@ -1,4 +1,4 @@
-"""`minikafka groups`: setting, saving and forgetting a group's offsets."""
+"""Implements the actions of `minikafka groups` that reset, export and delete committed offsets."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from minikafka_client import EARLIEST, LATEST, TopicPartition
 
 
 async def reset_offsets(survey: Survey, options: Namespace) -> None:
-    """Show the new offsets, and store them with `--execute`."""
+    """Print the planned offsets of a group, and commit them if `--execute` was given."""
     target = await _target(survey, options)
     places = await places_named(survey, options.topics) if options.topics else None
     is_share = options.type == SHARE
@@ -52,7 +52,8 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
             if (asked := target.offsets[place]) != after:
                 tell(f"minikafka groups: {partition_name(place)} has no offset {asked}: {after}")
     if options.execute and not is_executed:
-        # A second run could not finish what a first had begun: it would shift the others twice.
+        # A partial reset could not be completed by a second run, because `--shift-by` would then
+        # shift the other partitions twice.
         raise ToolError("nothing was changed; --topic TOPIC:1,2 names the partitions that can be")
 
 
@@ -73,7 +74,10 @@ async def _target(survey: Survey, options: Namespace) -> ResetTarget:
 
 
 async def export_offsets(survey: Survey, options: Namespace) -> None:
-    """Print what is stored, as `kafka-consumer-groups --export` does; no leader is asked."""
+    """Print a group's committed offsets in the format of `kafka-consumer-groups --export`.
+
+    This works even when the partitions have no leader.
+    """
     offsets = await _offsets_of(survey, options.group)
     if options.topics:
         offsets = {
@@ -94,7 +98,7 @@ async def _offsets_of(survey: Survey, name: str) -> dict[TopicPartition, int]:
 
 
 async def delete_offsets(survey: Survey, options: Namespace) -> None:
-    """Forget the offsets of some topics or partitions."""
+    """Delete a group's committed offsets for the given topics or partitions."""
     admin, name = survey.admin, options.group
     places = await places_named(survey, options.topics)
     group, _ = await survey.answer(partial(describe_any_group, admin, name))

@@ -1,1 +1,1 @@
-"""`minikafka monitoring`: the files for Prometheus and Grafana."""
+"""The `minikafka monitoring` command, which writes configuration for Prometheus and Grafana."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka monitoring`."""
+"""Argument parser for `minikafka monitoring`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from argparse import ArgumentParser
 
 
 def parser() -> ArgumentParser:
-    """Where the files go, and which nodes are scraped."""
     found = ArgumentParser(
         "minikafka monitoring",
         description="Write prometheus.yml and alerts.yml for Prometheus, and dashboard.json for "

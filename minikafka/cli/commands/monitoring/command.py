@@ -1,4 +1,6 @@
-"""`minikafka monitoring`: copies the files of `server.metrics`, with the nodes' addresses."""
+"""Implements `minikafka monitoring`, which copies the Prometheus and Grafana files from
+`minikafka.server.metrics` and fills in the addresses of the nodes.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ _SHIPPED_TARGETS: Final = '["127.0.0.1:9404"]'
 
 
 def run(options: Namespace) -> int:
-    """Write the files, and print their paths."""
+    """Write the monitoring files and print their paths."""
     directory = Path(options.directory)
     for target in options.targets:
         if not re.fullmatch(r"[^\s/,]+:\d+", target):

@@ -1,1 +1,1 @@
-"""`minikafka partitions`: where their replicas are, and which of them lead."""
+"""The `minikafka partitions` command, which reassigns replicas and elects leaders."""

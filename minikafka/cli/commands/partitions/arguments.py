@@ -1,4 +1,4 @@
-"""The command line of `minikafka partitions`."""
+"""Argument parser for `minikafka partitions`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, 
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka partitions", description="Move replicas, change their number, elect leaders."
     )
@@ -43,7 +42,7 @@ def parser() -> ArgumentParser:
 
 
 def add_throttle(parser: ArgumentParser) -> None:
-    """`--throttle`, in bytes per second."""
+    """Add the `--throttle` option, whose value is in bytes per second."""
     parser.add_argument(
         "--throttle",
         type=_rate,

@@ -1,4 +1,4 @@
-"""`minikafka partitions`."""
+"""Implements the reassign, moves, cancel and elect actions of `minikafka partitions`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,6 @@ from minikafka_client import TopicPartition
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "reassign":
         if [bool(options.topics), options.all, options.from_file is not None].count(True) != 1:
             raise UsageError("which partitions? One of TOPIC…, --all and --from-file")
@@ -74,7 +73,9 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
 async def _plan(
     survey: Survey, options: Namespace
 ) -> tuple[Collection[TopicPartition], list[Move], list[Move]]:
-    """The partitions meant, their moves to start, and those under way that fit the plan."""
+    """Return the selected partitions, the reassignments to start, and the running reassignments
+    that already match the plan.
+    """
     places: Collection[TopicPartition]
     if options.from_file is not None:
         places = targets = read_replicas(options.from_file)
@@ -86,7 +87,7 @@ async def _plan(
         places = now.states.keys() if options.all else now.states.keys() & named
         factors = {p: options.replication_factor or len(now.settled(p)) for p in sorted(places)}
         brokers = options.brokers or [broker.node_id for broker in now.brokers]
-        # Who only asks for another number of replicas does not want the others moved.
+        # If the user only changes the replication factor, existing replicas stay where they are.
         balance = options.brokers is not None or options.replication_factor is None
         moves = plan_moves(survey, now, factors, brokers, balance=balance)
     changed = {move.place for move in moves}

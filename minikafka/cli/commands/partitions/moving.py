@@ -1,4 +1,4 @@
-"""Moves of replicas before the operator's eyes: their plan, their start, their progress."""
+"""Prints, starts and monitors partition reassignments for the command line."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ from minikafka_client import ClientError, TopicPartition
 
 
 def plan_json(moves: Collection[Move]) -> dict[str, Any]:
-    """The plan as Kafka's tool reads it, which passes over the `before` of each partition."""
+    """Return a reassignment plan in the JSON format of kafka-reassign-partitions.
+
+    Each partition has an additional `before` field, which Kafka's tool ignores.
+    """
     document = partitions_document("replicas", {move.place: move.after for move in moves})
     for entry, move in zip(document["partitions"], moves, strict=True):
         entry["before"] = move.before
@@ -26,7 +29,7 @@ def plan_json(moves: Collection[Move]) -> dict[str, Any]:
 
 
 def print_plan(moves: Collection[Move]) -> None:
-    """The plan as a table."""
+    """Print a reassignment plan as a table."""
     print_table(
         ("topic", "partition", "before", "after", "copied to"),
         [(*m.place, joined(m.before), joined(m.after), joined(m.adding) or None) for m in moves],
@@ -34,7 +37,7 @@ def print_plan(moves: Collection[Move]) -> None:
 
 
 async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
-    """`3 partitions: 2 replicas are copied (1.5 MiB), 2 are deleted`."""
+    """Summarize a plan, as in "3 partitions: 2 replicas to copy (1.5 MiB), 2 to delete"."""
     copied = sum(len(move.adding) for move in moves)
     deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
     size_bytes = sum(each.total_bytes for each in await move_progress(survey.aside(), moves))
@@ -45,7 +48,10 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
 
 
 async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -> None:
-    """Throttle the moves if that is asked for, and start them. Raises ClientError."""
+    """Set the replication throttle, if one is given, and start the reassignments.
+
+    If a request fails, remove the throttle again and raise ClientError.
+    """
     if throttle is None:
         await start_moves(survey, moves)
         return
@@ -60,10 +66,14 @@ async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -
 async def finish(
     survey: Survey, moves: Collection[Move], places: Iterable[TopicPartition], throttle: int | None
 ) -> None:
-    """Wait for the moves, and free `places` of this throttle or of an earlier run's."""
+    """Wait for the reassignments to finish, then remove the throttle from the given partitions.
+
+    This also removes a throttle that an earlier run of the command left behind.
+    """
     if moves:
         await watch(survey, moves)
-    if throttle is None:  # who has set none need not have the right to look for one
+    # A user who set no throttle may lack permission to read configs, so failures are ignored.
+    if throttle is None:
         await unthrottle(survey.aside(), places)
     else:
         await unthrottle(survey, places, moves)
@@ -72,13 +82,16 @@ async def finish(
 async def unthrottle(
     survey: Survey, places: Iterable[TopicPartition] | None = None, throttled: Collection[Move] = ()
 ) -> None:
-    """`remove_throttles`, and tell what stays."""
+    """Remove replication throttles, and print a note about each throttle that remains."""
     for line in await remove_throttles(survey, None if places is None else set(places), throttled):
         tell(line)
 
 
 async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
-    """Wait for the moves, with progress on a terminal. Returns those that wait for a broker."""
+    """Wait for the reassignments to finish, showing progress if stderr is a terminal.
+
+    Return the reassignments that cannot finish because a broker is down.
+    """
     is_shown = sys.stderr.isatty()
 
     async def show(left: list[Move]) -> None:

@@ -1,1 +1,1 @@
-"""`minikafka produce`: records from stdin."""
+"""The `minikafka produce` command, which sends records read from stdin."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka produce`; the letters are kcat's."""
+"""Argument parser for `minikafka produce`. The short options match those of kcat."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from minikafka.cli.connecting.arguments import add_connection
 
 
 def parser() -> ArgumentParser:
-    """The options."""
     found = ArgumentParser(
         "minikafka produce", description="Write records from stdin, by default one a line."
     )

@@ -1,4 +1,7 @@
-"""`minikafka produce`: records from stdin. Ends with 0 when every one of them is acknowledged."""
+"""Implements `minikafka produce`, which sends records read from stdin.
+
+The command exits with status 0 only if every record was acknowledged.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +27,11 @@ from minikafka_client import BufferFull, ClientError, Producer
 Parse = Callable[[bytes], Line]
 
 _AT_THE_END_MS: Final = 5_000
-"""How long the last records may take after a signal."""
+"""How long to wait for buffered records to be sent after the process receives a signal."""
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 def run(options: Namespace) -> int:
-    """Check the options, then produce."""
     if options.topic is None and not options.json:
         raise UsageError("which TOPIC? (only --json can name it line by line)")
     if options.topic is None and options.copy:
@@ -38,7 +40,7 @@ def run(options: Namespace) -> int:
 
 
 class _Production:
-    """One run: how lines become records, and what went wrong first."""
+    """The state of one run of `minikafka produce`, including the first delivery failure."""
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
@@ -55,7 +57,9 @@ class _Production:
         self._warned: set[str] = set()
 
     async def run(self) -> int:
-        """Produce until the end of stdin. ToolError at the first line or batch that fails."""
+        """Send records until the end of stdin. Stop with an error at the first invalid line or
+        failed batch.
+        """
         progress = Progress(shown=not self._options.quiet)
         bootstrap = self._arguments.pop("bootstrap", self._options.bootstrap_server)
         client = Producer(bootstrap, on_failure=self._failed, **self._arguments)
@@ -95,7 +99,10 @@ class _Production:
                 return
 
     def _warn_of_editors(self, parts: list[bytes], *, is_first: bool) -> None:
-        """What editors add to a text is written like all else: records may be any bytes."""
+        """Warn if the input contains a byte-order mark or carriage returns, which text editors add.
+
+        These bytes are still sent, because a record may contain arbitrary bytes.
+        """
         if is_first and parts[0].startswith(_BYTE_ORDER_MARKS):
             self._warn(
                 "the input begins with a byte-order mark (BOM), which goes into the first record; "
@@ -157,7 +164,7 @@ class _Production:
             post()
 
     async def _send_values(self, producer: Producer, values: list[bytes]) -> None:
-        """As `_send`, for lines that are values and nothing else."""
+        """Send lines that contain only a value. This is a faster special case of `_send`."""
         post, topic = producer.post, self._options.topic
         for value in values:
             try:
@@ -167,7 +174,7 @@ class _Production:
                 post(topic, value)
 
     async def _find(self, producer: Producer, topic: str) -> int:
-        """How many partitions the topic has, before anything is sent to it."""
+        """Look up the number of partitions of a topic, cache it and return it."""
         found = await producer.partitions(topic, self._max_block_ms)
         self._partitions[topic] = len(found)
         return len(found)
@@ -189,7 +196,7 @@ def _arguments(options: Namespace) -> Arguments:
 
 
 def _parser(options: Namespace) -> tuple[Parse, bytes]:
-    """(parser of one record, delimiter between records)"""
+    """Return the function that parses one record, and the delimiter between records."""
     if options.format is not None:
         return compile_input(options.format)
     delimiter = unescape(options.delimiter)

@@ -1,1 +1,1 @@
-"""`minikafka quotas`: limits for users, client ids and addresses."""
+"""The `minikafka quotas` command, which manages quotas for users, client ids and IP addresses."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka quotas`."""
+"""Argument parser for `minikafka quotas`."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ ENTITY_TYPES: Final = ("user", "client-id", "ip")
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands.
+    """Build the argument parser.
 
-    An entity type is stored under its name: None if it is not given, True for its default.
+    Each entity is stored under the name of its entity type. The value is None if the option was not
+    given, and True for the default entity.
     """
     found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")

@@ -1,4 +1,4 @@
-"""`minikafka quotas`."""
+"""Implements the describe and alter actions of `minikafka quotas`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ _Entity = dict[str, str | None]
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_admin(options, _ACTIONS)
 
 

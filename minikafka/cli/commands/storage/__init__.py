@@ -1,1 +1,1 @@
-"""`minikafka storage`: a node's directories before its first start."""
+"""The `minikafka storage` command, which formats, inspects and repairs a node's directories."""

@@ -1,4 +1,4 @@
-"""The command line of `minikafka storage`: the options of Kafka's kafka-storage."""
+"""Argument parser for `minikafka storage`. The options match those of kafka-storage."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from argparse import ArgumentParser
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka storage",
         description="Format and repair data directories, say what is in them, make ids.",

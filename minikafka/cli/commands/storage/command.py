@@ -1,7 +1,7 @@
-"""`minikafka storage`: format the directories of a node, as Kafka's kafka-storage does.
+"""Implements `minikafka storage`, which formats a node's directories as kafka-storage does.
 
-Both brokers start on what either tool has formatted. A node that decides alone needs none of this
-here: minikafka formats empty directories itself when it starts.
+Both minikafka and Apache Kafka can start on directories that either tool formatted. A single-node
+minikafka cluster does not need this command, because the node formats empty directories at startup.
 """
 
 from __future__ import annotations
@@ -60,7 +60,6 @@ _VOTERS_UNKNOWN: Final = (
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "random-uuid":
         sys.stdout.write(uuid_text(random_uuid(random_source())) + "\n")
         return OK
@@ -100,7 +99,7 @@ def _settings(path: str) -> BrokerSettings:
 
 
 def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
-    """(that of the metadata log, all of them)."""
+    """Return the metadata log directory and the list of all the node's directories."""
     metadata = settings.metadata_log_dir or settings.log_dirs[0]
     return metadata, list(dict.fromkeys((*settings.log_dirs, metadata)))
 
@@ -128,7 +127,7 @@ def _format(settings: BrokerSettings, options: Namespace) -> int:
 
 
 class _Beginning(NamedTuple):
-    """The first metadata of a cluster, by the options."""
+    """The initial metadata of a new cluster, as given by the command-line options."""
 
     levels: dict[str, int]
     credentials: list[UserScramCredentialRecord]
@@ -140,7 +139,7 @@ class _Beginning(NamedTuple):
         return [*features, *self.credentials]
 
     def __str__(self) -> str:
-        """Without the SCRAM keys."""
+        """Describe the features and users, without revealing the SCRAM keys."""
         shown = [f"{name}={level}" for name, level in self.levels.items()]
         shown += [f"{SCRAM_BY_NUMBER[c.mechanism].name} of {c.name}" for c in self.credentials]
         return ", ".join(shown)
@@ -173,8 +172,10 @@ def _format_directories(
 
 
 def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk, path: str) -> bool:
-    """Whether this directory is formatted. ToolError unless `--ignore-formatted`, or if it belongs
-    to another cluster or node.
+    """Return whether the directory is already formatted.
+
+    Raises ToolError if the directory belongs to another cluster or node, or if it is formatted and
+    `--ignore-formatted` was not given.
     """
     meta = LogDirectory.read_meta(disk, path)
     if meta is None:
@@ -196,7 +197,9 @@ def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk,
 
 
 def _check_quorum(settings: BrokerSettings, options: Namespace) -> None:
-    """How voters are found must fit the settings of this node."""
+    """Raise ToolError if the options for static or dynamic voters contradict the node's
+    settings.
+    """
     if settings.controller_quorum_voters:
         if options.standalone or options.initial_controllers:
             raise ToolError(_VOTERS_KNOWN)
@@ -208,7 +211,7 @@ def _check_quorum(settings: BrokerSettings, options: Namespace) -> None:
 
 
 def _initial_voters(settings: BrokerSettings, words: str | None) -> VoterSet | None:
-    """Those of `--initial-controllers`; UsageError, before anything is written."""
+    """Parse the value of `--initial-controllers`. Raises UsageError if the value is invalid."""
     if words is None:
         return None
     listener = settings.controller_listener_names[0]
@@ -222,7 +225,7 @@ def _initial_voters(settings: BrokerSettings, words: str | None) -> VoterSet | N
 
 
 def _voter(word: str, listener: str) -> Voter:
-    """`id@host:port:directory-id`."""
+    """Parse a voter in the form `id@host:port:directory-id`."""
     node_id, at, rest = word.strip().partition("@")
     address, _, directory = rest.rpartition(":")
     endpoint = parse_host_and_port(address)
@@ -236,7 +239,7 @@ def _voter(word: str, listener: str) -> Voter:
 
 
 def _own_directory(settings: BrokerSettings, voters: VoterSet | None) -> UUID | None:
-    """The id that the other voters know this node's directory by."""
+    """Return this node's directory id from the voter set, or None if the node is not a voter."""
     for voter in voters or ():
         if voter.node_id == settings.node_id:
             return voter.directory_id

@@ -1,4 +1,4 @@
-"""`storage version-mapping` and `feature-dependencies`: what belongs to Kafka's releases."""
+"""Implements the `version-mapping` and `feature-dependencies` actions of `minikafka storage`."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ from minikafka.server.metadata.features import (
 from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 _NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_IV1}}
-"""What a level of a feature needs of others."""
+"""For each (feature, level) pair that has dependencies, the required levels of other features."""
 
 
 def version_mapping(release: str | None) -> Iterator[str]:
-    """A line for each feature; the newest release if none is named. ToolError."""
+    """Yield one line per feature with its default level in a release, by default the newest one.
+
+    Raises ToolError if the release is unknown.
+    """
     level = SUPPORTED[METADATA_VERSION][1] if release is None else release_level(release)
     yield f"{METADATA_VERSION}={level} ({release or release_name(level)})"
     for name, found in features_begun_with(level).items():
@@ -28,7 +31,10 @@ def version_mapping(release: str | None) -> Iterator[str]:
 
 
 def feature_dependencies(words: list[str]) -> Iterator[str]:
-    """Lines about each `FEATURE=LEVEL`, in turn; ToolError at the first that is none."""
+    """Yield lines that describe the dependencies of each `FEATURE=LEVEL` argument.
+
+    Raises ToolError at the first invalid argument.
+    """
     for word in words:
         name, level = _feature_level(word)
         shown, needed = _shown(name, level), _NEEDED.get((name, level))

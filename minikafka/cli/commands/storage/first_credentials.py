@@ -1,8 +1,8 @@
-"""`--add-scram` of `storage format`: the users that a cluster with SCRAM listeners begins with.
+"""Parses `minikafka storage format --add-scram`, which creates the initial SCRAM users.
 
-Brokers that log in to each other by SCRAM need a user before there is a cluster to create one in
-(KIP-900). What is read and what is refused is Kafka's, down to quotation marks that no comma may
-stand between.
+Brokers that authenticate to each other with SCRAM need a user before the cluster is running
+(KIP-900). The syntax and the error messages match Kafka's exactly. For example, a quoted value
+cannot contain a comma.
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ _SALT_BITS: Final = 130
 def first_credentials(
     words: Iterable[str], metadata_version: int, random: Random
 ) -> list[UserScramCredentialRecord]:
-    """A record for each `MECHANISM=[name=…,password=…]`; ToolError."""
+    """Return a credential record for each `MECHANISM=[name=…,password=…]` argument.
+
+    Raises ToolError if an argument is invalid.
+    """
     words = list(words)
     if words and metadata_version < FEATURE_3_5_IV2:
         raise ToolError("SCRAM is only supported in metadata.version 3.5-IV2 or later.")
@@ -64,7 +67,7 @@ def _credential(word: str, random: Random) -> UserScramCredentialRecord:
 
 
 def _parts(word: str) -> tuple[ScramMechanism, dict[str, str]]:
-    """(mechanism, value by key)"""
+    """Split an `--add-scram` argument into the SCRAM mechanism and a dictionary of its fields."""
     wanted, equals, text = word.partition("=")
     if not equals:
         raise ToolError(f"Failed to find equals sign in SCRAM argument '{word}'")
@@ -86,7 +89,7 @@ def _parts(word: str) -> tuple[ScramMechanism, dict[str, str]]:
 
 def _decoded(what: str, text: str) -> bytes:
     try:
-        # Padding may be left out.
+        # The Base64 padding is optional.
         return b64decode(text if "=" in text else text + "=" * (-len(text) % 4), validate=True)
     except ValueError:
         raise ToolError(f"Failed to decode given {what}: {text}") from None

@@ -1,4 +1,6 @@
-"""`--release-version` and `--feature` of `storage format`: the levels a new cluster begins with."""
+"""Computes a new cluster's feature levels from the `--release-version` and `--feature` options of
+`minikafka storage format`.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +19,11 @@ from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 
 def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
-    """Level by feature, metadata.version first; without those at level 0, but for a kraft.version
-    that was asked for.
+    """Return the initial level of each feature, starting with metadata.version.
 
-    Without a release it is what this version serves. UsageError, ToolError.
+    Features at level 0 are omitted, except for an explicitly requested kraft.version. If `release`
+    is None, the defaults of this minikafka version apply. Raises UsageError or ToolError for
+    invalid options.
     """
     levels = dict(BOOTSTRAP_LEVELS)
     if release is not None:
@@ -44,9 +47,9 @@ def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]
 
 
 def check_kraft_version(levels: dict[str, int], *, dynamic: bool) -> None:
-    """kraft.version follows from how voters are found; a contradiction is a ToolError.
+    """Remove kraft.version from `levels`, because it is not stored as a feature record.
 
-    It is no level of the metadata's own, and taken out.
+    Raises ToolError if its level contradicts the choice of a static or dynamic quorum.
     """
     given = levels.pop(KRAFT_VERSION, None)
     if given is not None and (given == 1) != dynamic:

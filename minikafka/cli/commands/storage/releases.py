@@ -1,4 +1,4 @@
-"""Kafka's releases: their metadata.version, and the features that a cluster of each begins with."""
+"""Maps Kafka releases to their metadata.version and to the default features of a new cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _RELEASES: Final = (
     *("3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0"),
     *("4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0"),
 )
-"""metadata.version 7 and so on, by the names that Kafka gives them."""
+"""Kafka's names for the levels of metadata.version, starting at level 7."""
 
 _BEGUN_WITH: Final = (
     (KRAFT_VERSION, 1, 21),
@@ -30,17 +30,22 @@ _BEGUN_WITH: Final = (
     (SHARE_VERSION, 1, 28),
     (STREAMS_VERSION, 1, 29),
 )
-"""(feature, level, the first metadata.version whose new clusters have it), in Kafka's order."""
+"""Tuples of a feature, its level, and the first metadata.version at which new clusters enable that
+level. The order matches Kafka's output.
+"""
 
 
 def release_name(metadata_version: int) -> str | None:
-    """`4.3-IV0` for 30; None for what is not known."""
+    """Return the name of a metadata.version, such as "4.3-IV0" for 30, or None if it is unknown."""
     position = metadata_version - _LOWEST
     return _RELEASES[position] if 0 <= position < len(_RELEASES) else None
 
 
 def release_level(release: str) -> int:
-    """30 for `4.3-IV0`, `4.3` or `4.3.1`; ToolError."""
+    """Return the metadata.version of a release, such as 30 for "4.3-IV0", "4.3" or "4.3.1".
+
+    Raises ToolError if the release is unknown.
+    """
     line = ".".join(release.split(".")[:2])
     found = [number for number, name in enumerate(_RELEASES) if line in (name, name[:3])]
     if not found:
@@ -52,5 +57,5 @@ def release_level(release: str) -> int:
 
 
 def features_begun_with(metadata_version: int) -> dict[str, int]:
-    """Level by feature of a new cluster of Apache Kafka's, metadata.version left out."""
+    """Return the feature levels of a new Apache Kafka cluster, excluding metadata.version."""
     return {name: level if metadata_version >= since else 0 for name, level, since in _BEGUN_WITH}

@@ -1,4 +1,6 @@
-"""`minikafka storage repair`: finds broken batches in the logs of a stopped node and skips them."""
+"""Implements `minikafka storage repair`, which finds and skips corrupt batches in the logs of a
+stopped node.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +33,10 @@ _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
 
 def repair(paths: Sequence[str], options: Namespace) -> int:
-    """`paths` are log directories, or partitions in them. 1 if damage is left.
+    """Repair the given log directories or partition directories.
 
-    ToolError, LogDirectoryError, OSError.
+    Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
+    directory cannot be used.
     """
     with ExitStack() as stack:
         disk = stack.enter_context(closing(LocalDisk()))
@@ -66,7 +69,10 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
 
 
 def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
-    """The names of the wanted partitions' folders in each; the name "" stands for all."""
+    """Group the paths by log directory and return the selected partition directory names in each.
+
+    An empty name selects all partitions of the log directory.
+    """
     wanted: dict[str, set[str]] = {}
     for path in (Path(each).resolve(strict=True) for each in paths):
         if path.name.startswith(f"{METADATA_TOPIC}-"):
@@ -84,7 +90,7 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
 
 def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found]:
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
-    # A clean stop leaves each recovery point at the end of its log.
+    # After a clean shutdown, each recovery point is the end offset of its log.
     ends = OffsetCheckpoint(disk, log_directory, RECOVERY_POINTS).offsets if was_clean else {}
     found, _, _ = scan_partitions(disk, log_directory, was_clean=was_clean)
     partitions = {Path(partition.path).name: partition for partition in found}

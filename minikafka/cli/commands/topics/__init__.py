@@ -1,1 +1,1 @@
-"""`minikafka topics`: topics and their offsets."""
+"""The `minikafka topics` command, which manages topics and shows their offsets and sizes."""

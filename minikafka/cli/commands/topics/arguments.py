@@ -1,4 +1,4 @@
-"""The command line of `minikafka topics`."""
+"""Argument parser for `minikafka topics`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, 
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka topics", description="List, describe, create, delete and change topics."
     )

@@ -1,4 +1,4 @@
-"""`minikafka topics`."""
+"""Implements the actions of `minikafka topics`, except for `delete-records`."""
 
 from __future__ import annotations
 
@@ -44,9 +44,9 @@ _TIMES: Final = {"earliest": EARLIEST, "latest": LATEST, "max-timestamp": MAX_TI
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "create":
-        # `--config` is kafka-topics' word for a config of the topic.
+        # kafka-topics uses `--config` for topic configs, so treat keys that are not client settings
+        # as topic configs.
         ours = [
             word
             for word in options.configs
@@ -217,7 +217,7 @@ async def _offsets(survey: Survey, options: Namespace) -> None:
 async def _sizes(survey: Survey, options: Namespace) -> None:
     sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
     if not options.regex:
-        await describe_topics(survey, options.topics)  # a name that is not there is a gap
+        await describe_topics(survey, options.topics)  # This call reports topics that do not exist.
     rows = [sizes[name] for name in among(sizes, options.topics, regex=options.regex)]
     if options.json:
         names = ("topic", "size", "oneCopySize", "partitions", "replicas")

@@ -1,4 +1,6 @@
-"""`minikafka topics delete-records`: up to an offset, up to a time, or as a file says."""
+"""Implements `minikafka topics delete-records`, which deletes records before an offset, before a
+time, or before the offsets listed in a file.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +21,14 @@ from minikafka.wording import counted, some_of
 from minikafka_client import EARLIEST, LATEST, TopicPartition
 
 _ALL_RECORDS: Final = -1
-"""As the offset before which records are deleted."""
+"""The special offset that deletes all records of a partition."""
 _COLUMNS: Final = {"topic": "topic", "partition": "partition", "start offset": "startOffset"}
 
 Offsets = Mapping[TopicPartition, int]
 
 
 async def delete_records(survey: Survey, options: Namespace) -> None:
-    """Delete in every partition whose leader answers, and print where each begins now."""
+    """Delete records from each partition whose leader responds, and print the new start offsets."""
     before = await _offsets(survey, options)
 
     async def delete(place: TopicPartition, timeout_ms: float) -> int:
@@ -39,7 +41,9 @@ async def delete_records(survey: Survey, options: Namespace) -> None:
 
 
 async def _offsets(survey: Survey, options: Namespace) -> Offsets:
-    """Before which offsets records shall go, once whoever must be asked has agreed."""
+    """Return the offset before which to delete in each partition, after any required
+    confirmation.
+    """
     if options.from_file is not None:
         if (options.topic, options.partition, options.before) != (None, None, None):
             raise UsageError("--from-file names the partitions and their offsets itself")
@@ -61,7 +65,10 @@ async def _offsets(survey: Survey, options: Namespace) -> Offsets:
 
 
 async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
-    """Those of the partitions of which it could be told what they lose."""
+    """Print how many records will be deleted and ask for confirmation.
+
+    Return only the partitions whose records could be counted.
+    """
     counts = await _counts(survey, before)
     if losing := [f"{partition_name(place)} ({n:,})" for place, n in counts.items() if n]:
         total = counted(sum(counts.values()), "record")
@@ -79,7 +86,11 @@ async def _may_empty(survey: Survey, everything: Offsets) -> bool:
 
 
 async def _counts(survey: Survey, before: Offsets) -> dict[TopicPartition, int]:
-    """How many offsets each partition would lose; none for one beyond its end, which is refused."""
+    """Return how many offsets would be deleted from each partition.
+
+    The count is 0 if the requested offset is beyond the end of the log, because the broker rejects
+    that request.
+    """
     starts = await offsets_at(survey, before, EARLIEST)
     counts = {}
     for place, end in (await offsets_at(survey, starts, LATEST)).items():

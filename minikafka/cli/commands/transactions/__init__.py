@@ -1,1 +1,1 @@
-"""`minikafka transactions`: open and hanging transactions."""
+"""The `minikafka transactions` command, which inspects open and hanging transactions."""

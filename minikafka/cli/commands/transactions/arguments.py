@@ -1,4 +1,4 @@
-"""The command line of `minikafka transactions`."""
+"""Argument parser for `minikafka transactions`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from minikafka.cli.connecting.arguments import add_admin_connection
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser(
         "minikafka transactions", description="List and describe transactions; end those that hang."
     )

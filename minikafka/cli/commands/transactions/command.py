@@ -1,4 +1,6 @@
-"""`minikafka transactions`: what producers have open, and ending what hangs (KIP-664)."""
+"""Implements `minikafka transactions`, which lists transactions and aborts hanging ones
+(KIP-664).
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,6 @@ from minikafka_client import ProducerDescription, TopicPartition, TransactionDes
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_survey(options, _ACTIONS)
 
 
@@ -57,7 +58,7 @@ async def _describe(survey: Survey, options: Namespace) -> None:
 
 
 def _duration_ms(transaction: TransactionDescription, now_ms: int) -> int | None:
-    """None without a transaction."""
+    """Return how long the transaction has been open, or None if no transaction is open."""
     started_ms = transaction.start_time_ms
     return max(0, now_ms - started_ms) if transaction.partitions and started_ms >= 0 else None
 
@@ -75,7 +76,7 @@ def _as_json(transaction: TransactionDescription, now_ms: int) -> dict[str, Any]
     }
 
 
-# --- those that hang
+# --- hanging transactions
 
 
 async def _find_hanging(survey: Survey, options: Namespace) -> None:

@@ -1,1 +1,1 @@
-"""`minikafka up`: a cluster on this machine."""
+"""The `minikafka up` command, which runs a cluster on the local machine."""

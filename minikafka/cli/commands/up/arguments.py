@@ -1,4 +1,4 @@
-"""The command line of `minikafka up`."""
+"""Argument parser for `minikafka up`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from argparse import ArgumentParser, BooleanOptionalAction
 
 
 def parser() -> ArgumentParser:
-    """How many brokers, where they listen, where their data is."""
     found = ArgumentParser(
         "minikafka up", description="Start, supervise and stop a cluster on this machine."
     )

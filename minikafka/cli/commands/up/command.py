@@ -1,8 +1,8 @@
-"""`minikafka up`: a cluster on this machine, each broker a process of its own.
+"""Implements `minikafka up`, which runs a local cluster with one process per broker.
 
-What it lays out in the data directory is what an operator would: for each broker an own
-`broker-<id>.properties`, log directory `broker-<id>` and output `broker-<id>.log`, so that any of
-them can also be started alone with `minikafka-broker`.
+For each broker, the data directory contains a settings file `broker-<id>.properties`, a log
+directory `broker-<id>` and an output file `broker-<id>.log`. Any broker can therefore also be
+started separately with `minikafka-broker`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _DEFAULT_PORTS: Final = range(9092, 10_000, 100)
 
 
 class Planned(NamedTuple):
-    """One broker: its id, and where its clients and the quorum reach it."""
+    """The node id and the ports of a broker that `minikafka up` will start."""
 
     node_id: int
     port: int
@@ -48,7 +48,7 @@ class Planned(NamedTuple):
 
 
 def run(options: Namespace) -> int:
-    """Start the brokers, look after them, and stop them on a signal."""
+    """Start the brokers, supervise them, and stop them when the process receives a signal."""
     security = security_of(options)
     options.faults |= security is not None
     _complete(options)
@@ -94,7 +94,7 @@ def run(options: Namespace) -> int:
 
 
 def _complete(options: Namespace) -> None:
-    """Fill in the defaults that depend on other options. Raises UsageError."""
+    """Fill in defaults that depend on other options. Raises UsageError for invalid combinations."""
     if options.brokers is None:
         options.brokers = 4 if options.faults and options.console else 3
     if options.brokers < 1:
@@ -106,7 +106,7 @@ def _complete(options: Namespace) -> None:
 
 
 def plan(count: int, port: int) -> list[Planned]:
-    """Ids from 1; ports in a row from `port` on, or whatever is free for 0."""
+    """Assign node ids from 1 and consecutive ports from `port`. If `port` is 0, use free ports."""
     if port == 0:
         free = _free_ports(2 * count)
         return [Planned(n + 1, free[n], free[count + n]) for n in range(count)]
@@ -116,7 +116,11 @@ def plan(count: int, port: int) -> list[Planned]:
 
 
 def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
-    """With the ports of `--metrics-port`, or of its setting: in a row, or free ones for 0."""
+    """Return the brokers with metrics ports assigned, if metrics are enabled.
+
+    The ports are consecutive from `--metrics-port` or the equivalent setting. If that is 0, free
+    ports are used.
+    """
     given, count = _overrides(options).get(_METRICS_PORT, ""), len(brokers)
     if not given.isdecimal():
         return brokers
@@ -128,7 +132,9 @@ def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
 
 
 def default_port(count: int) -> int:
-    """Kafka's own port; the next of `_DEFAULT_PORTS` where something listens in the row from it."""
+    """Return the first broker's port: 9092, or the next default whose port range is entirely
+    free.
+    """
     for port in _DEFAULT_PORTS:
         wanted = [number for each in plan(count, port) for number in each[1:3]]
         taken = next((number for number in wanted if _is_taken(number)), None)
@@ -140,7 +146,7 @@ def default_port(count: int) -> int:
 
 def _is_taken(port: int) -> bool:
     with socket.socket() as probe:
-        # As the broker does: connections that have ended do not count.
+        # Like the broker, ignore closed connections that are still in TIME_WAIT.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((HOST, port))
@@ -150,8 +156,9 @@ def _is_taken(port: int) -> bool:
 
 
 def _free_ports(count: int) -> list[int]:
-    """Free ports outside of the range for outgoing connections, so a restarted broker can have the
-    same port again."""
+    """Return free ports outside the ephemeral range, so that a restarted broker can reuse its
+    port.
+    """
     random = random_source()
     with ExitStack() as held:
         ports: list[int] = []
@@ -167,7 +174,7 @@ def _free_ports(count: int) -> list[int]:
 
 
 def shared_settings(brokers: list[Planned], options: Namespace) -> dict[str, str]:
-    """The settings that all brokers share; `--override` wins."""
+    """Return the settings common to all brokers. Values from `--override` take precedence."""
     voters = brokers[: voter_count(len(brokers))]
     settings = {
         "controller.quorum.voters": ",".join(
@@ -192,7 +199,7 @@ def _overrides(options: Namespace) -> dict[str, str]:
 
 
 def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> None:
-    """Write the settings of each broker and format the log directories that are new."""
+    """Write each broker's properties file and format any new log directories."""
     directory.mkdir(parents=True, exist_ok=True)
     disk, random = LocalDisk(), random_source()
     try:
@@ -222,7 +229,7 @@ def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> 
 
 
 def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
-    """The node ids whose log directories exist already."""
+    """Return the contents of `meta.properties` for each formatted log directory, by node id."""
     found = {}
     for path in directory.glob("broker-*/meta.properties"):
         meta = LogDirectory.read_meta(disk, str(path.parent))
@@ -232,7 +239,10 @@ def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
 
 
 def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int) -> None:
-    """Static voters cannot change later: another majority could lack committed records."""
+    """Raise ToolError if the new number of brokers would change the set of static voters.
+
+    A majority of a different voter set might lack committed records.
+    """
     if not found:
         return
     had, has = voter_count(max(found)), voter_count(count)

@@ -1,8 +1,8 @@
-"""Starts several brokers, restarts those that exit, and stops them together.
+"""Starts several broker processes, restarts any that exit, and stops them together.
 
-A broker is told to say on its standard output when it is ready (`--banner`); what it says otherwise
-goes to its own file. It runs in a session of its own: Ctrl-C at the terminal reaches the supervisor
-alone, which then stops the brokers in order.
+Each broker is started with `--banner`, so it prints to stdout when it is ready. Its stderr goes to
+a log file. Each broker runs in a separate session, so Ctrl-C reaches only the supervisor, which
+then shuts the brokers down gracefully.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from minikafka.runtime.parent import call_when_orphaned, stop_signals
 _WRONG_SETTINGS: Final = USAGE
 _FIRST_DELAY_S: Final = 0.5
 _LONGEST_DELAY_S: Final = 10.0
-#: after running this long an exit counts as a new failure
+#: The restart delay is reset if a broker has run for at least this long.
 _STEADY_S: Final = 10.0
-#: from the first signal until remaining processes are killed
+#: How long after the first signal the supervisor kills any remaining brokers.
 _STOP_S: Final = 30.0
 _TAIL_LINES: Final = 5
 
 
 class Supervised:
-    """One broker: how it is started, and how its present process is doing."""
+    """A supervised broker, with its command line and the state of its current process."""
 
     def __init__(self, node_id: int, address: str, command: Sequence[str], output: str) -> None:
         self.node_id = node_id
@@ -44,8 +44,9 @@ class Supervised:
         self._command = list(command)
 
     def start(self) -> None:
-        """Start the process; its standard output is a pipe on which it says that it is ready."""
-        with open(self.output, "ab") as output:  # noqa: PTH123  # a name from the command line
+        """Start the broker process. The broker reports on its stdout pipe when it is ready."""
+        # The path comes from the command line.
+        with open(self.output, "ab") as output:  # noqa: PTH123
             self.process = subprocess.Popen(
                 self._command,
                 stdin=subprocess.DEVNULL,
@@ -57,13 +58,16 @@ class Supervised:
 
     @property
     def said(self) -> int:
-        """The file descriptor of its standard output."""
+        """The file descriptor from which the broker's stdout can be read."""
         assert self.process is not None
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
 
     def buried(self) -> int | None:
-        """The exit code once the process has ended, forgetting it; None while it runs."""
+        """If the process has exited, release it and return its exit status.
+
+        Otherwise return None.
+        """
         if self.process is None or (code := self.process.poll()) is None:
             return None
         assert self.process.stdout is not None
@@ -72,13 +76,13 @@ class Supervised:
         return code
 
     def tail(self) -> str:
-        """The end of its output, for an error message."""
+        """Return the last lines of the broker's log file, for use in an error message."""
         with open(self.output, encoding="utf-8", errors="replace") as output:  # noqa: PTH123
             return "".join(output.readlines()[-_TAIL_LINES:])
 
 
 class Supervisor:
-    """Runs brokers until it is told to stop; `run` gives the exit code."""
+    """Runs a set of broker processes and restarts those that exit."""
 
     def __init__(self, brokers: Sequence[Supervised], place: str) -> None:
         self._brokers = list(brokers)
@@ -86,10 +90,14 @@ class Supervisor:
         self._stopping = False
         self._code = OK
         self._announced = False
-        self._messages = LineWriter(2)  # brokers are restarted whether anybody reads it or not
+        self._messages = LineWriter(2)  # Writing must not block restarts if nobody reads stderr.
 
     def run(self, parent: int | None = None) -> int:
-        """Returns after a signal, the end of `parent`, or when the brokers cannot start."""
+        """Supervise the brokers and return the exit status.
+
+        Supervision stops when a signal arrives, when the process `parent` exits, or when a broker
+        fails to start.
+        """
         return asyncio.run(self._run(parent))
 
     async def _run(self, parent: int | None) -> int:
@@ -120,7 +128,7 @@ class Supervisor:
             self._loop.remove_reader(descriptor)
             return
         if broker.ready:
-            return  # The rest of the banner.
+            return  # Ignore the remaining lines of the banner.
         broker.ready = True
         if broker.was_ready and self._announced:
             self._tell(f"broker {broker.node_id} is back")
@@ -141,7 +149,7 @@ class Supervisor:
                 continue
             descriptor = broker.said
             pid = broker.process.pid
-            # The end of its output need not have been read yet.
+            # The reader may still be registered, because it may not have seen end-of-file yet.
             if broker.process.poll() is not None:
                 self._loop.remove_reader(descriptor)
                 code = broker.buried()
@@ -170,11 +178,11 @@ class Supervisor:
     def _on_signal(self, number: int) -> None:
         if not self._stopping:
             self._stop()
-        elif number != signal.SIGHUP:  # a closed terminal sends it twice
+        elif number != signal.SIGHUP:  # Closing a terminal sends SIGHUP twice.
             self._kill()
 
     def _stop(self) -> None:
-        """Send SIGTERM to all; each gives up its leaderships first."""
+        """Send SIGTERM to all brokers, so that each hands over its leaderships before it exits."""
         self._stopping = True
         for broker in self._brokers:
             if broker.process is not None:

@@ -1,4 +1,4 @@
-"""`minikafka up --faults`: a test cluster, controlled over HTTP."""
+"""Implements `minikafka up --faults`, which runs a test cluster that is controlled over HTTP."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ from minikafka.testing.security.options import Security
 
 
 def security_of(options: Namespace) -> Security | None:
-    """The cluster's argument for --security, --user and --right. Raises UsageError."""
+    """Build the test cluster's `security` argument from `--security`, `--user` and `--right`.
+
+    Raises UsageError if the options are invalid.
+    """
     if options.security is None:
         if options.users or options.rights:
             raise UsageError("--user and --right need --security")
@@ -48,14 +51,17 @@ def run_with_faults(
     has_console: bool = False,
     console_port: int | None = None,
 ) -> int:
-    """Serve until a signal comes or the process `parent` ends. UsageError, ToolError."""
+    """Run a test cluster until a signal arrives or the process `parent` exits.
+
+    Raises UsageError for invalid settings and ToolError if the cluster cannot start.
+    """
     try:
         with (
             Cluster(brokers, config=config, security=security, port=port) as cluster,
             _listen(cluster, http_port) as api,
             _console(cluster, console_port) if has_console else nullcontext() as url,
         ):
-            if url:  # for people; programs find it in the line of JSON
+            if url:  # This line is for people. Programs read the URL from the JSON line.
                 print(f"minikafka: the console is at {url}", file=sys.stderr)
             asyncio.run(_serve(api, parent, {"console": url} if url else {}))
     except ValueError as error:

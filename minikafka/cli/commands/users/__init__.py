@@ -1,1 +1,1 @@
-"""`minikafka users`: the passwords for SCRAM."""
+"""The `minikafka users` command, which manages SASL/SCRAM credentials."""

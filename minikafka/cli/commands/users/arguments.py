@@ -1,4 +1,4 @@
-"""The command line of `minikafka users`."""
+"""Argument parser for `minikafka users`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
 
 
 def parser() -> ArgumentParser:
-    """The options; `action` says which of the subcommands."""
     found = ArgumentParser("minikafka users", description="Manage the users of SASL/SCRAM.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
@@ -20,7 +19,7 @@ def parser() -> ArgumentParser:
         "set",
         help="add a user, or change a password",
         description="The password is asked for on a terminal, and else is the first line of stdin.",
-        allow_abbrev=False,  # or --password SECRET would be taken for --password-file
+        allow_abbrev=False,  # Otherwise `--password SECRET` would be parsed as `--password-file`.
     )
     setting.add_argument("--password-file", metavar="FILE", help="its first line is the password")
     setting.add_argument("--iterations", type=int, default=MIN_ITERATIONS, help="of the hash")

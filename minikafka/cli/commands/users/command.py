@@ -1,4 +1,4 @@
-"""`minikafka users`."""
+"""Implements the list, set and delete actions of `minikafka users`."""
 
 from __future__ import annotations
 
@@ -16,14 +16,17 @@ from minikafka_client import Admin
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "set":
         options.password = _password(options)
     return run_admin(options, _ACTIONS)
 
 
 def _password(options: Namespace) -> str:
-    """It is never an argument, which other users of the machine and the shell's history see."""
+    """Read the password from a file, a terminal prompt or stdin.
+
+    The password is never a command-line argument, because other users and the shell history could
+    see it.
+    """
     try:
         if options.password_file is not None:
             line = Path(options.password_file).read_bytes().partition(b"\n")[0].decode()
@@ -52,7 +55,7 @@ async def _list(admin: Admin, options: Namespace) -> int:
 
 
 async def _set(admin: Admin, options: Namespace) -> int:
-    # Both by default: an old password must not stay valid for the other mechanism.
+    # Set both mechanisms by default, so that the old password does not stay valid for one of them.
     mechanisms = sorted(set(options.mechanisms or SCRAM_BY_NAME))
     for mechanism in mechanisms:
         await admin.upsert_scram_credential(

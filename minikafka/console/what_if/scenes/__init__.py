@@ -1,4 +1,4 @@
-"""The scenes, in the order in which a newcomer should see them."""
+"""The guided scenes, in the recommended order for a newcomer."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""A member leaves its group, once under each assignor."""
+"""A guided scene that shows how each assignor rebalances a group when a member leaves."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -23,7 +23,7 @@ _ASSIGNORS: Final = {
 
 
 class _Ownership:
-    """Who owns each partition, as the members themselves are told."""
+    """Tracks the owner of each partition through the consumers' rebalance callbacks."""
 
     def __init__(self) -> None:
         self.owners: dict[int, str] = {}
@@ -50,7 +50,11 @@ def _options(assignor: str) -> Mapping[str, Any]:
 
 
 async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
-    """How many partitions of the members that stay were paused, and how many of those moved."""
+    """Start a group with the given assignor and make one member leave.
+
+    Return how many partitions of the remaining members were revoked, and how many of those changed
+    owner.
+    """
     seen = _Ownership()
     members = {
         name: await stage.clients.consumer(

@@ -1,4 +1,4 @@
-"""A record's way to its commit."""
+"""A guided scene that follows one record from the producer until it is committed."""
 
 from typing import Final
 
@@ -26,7 +26,8 @@ async def _play(stage: Stage) -> Steps:
         "Send the record",
     )
 
-    # A follower that is held up for seconds leaves the ISR, so all of this happens at once.
+    # A follower that is blocked for several seconds leaves the ISR. So run all steps now and keep
+    # snapshots to show later.
     for follower in followers:
         await stage.damage.hold(leader, follower)
     (letter,) = clients.send(producer, "all", "hello")

@@ -1,4 +1,6 @@
-"""Nodes that die under a small load: a broker, the controller, or whichever the user likes."""
+"""Guided scenes in which a broker, the controller or a node of the user's choice fails under
+load.
+"""
 
 from typing import Final
 

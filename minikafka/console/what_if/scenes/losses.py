@@ -1,6 +1,7 @@
-"""How acknowledged records get lost, and what keeps them: acks, the minimum ISR, clean elections.
+"""Guided scenes about data loss: acks, min.insync.replicas and unclean leader election.
 
-Links are held only between nodes that are not the controller, so no broker is fenced for it.
+The scenes block links only between nodes other than the controller, so no broker gets fenced as a
+result.
 """
 
 from typing import Final
