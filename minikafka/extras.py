@@ -4,6 +4,9 @@ minikafka is not on a package index, so installing `minikafka[...]` would fail o
 package. The hint therefore names the required packages directly.
 """
 
+import shlex
+import sys
+from pathlib import Path
 from typing import Final
 
 _COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
@@ -30,6 +33,24 @@ REQUIREMENTS: Final = {
 
 
 def install_hint(extra: str) -> str:
-    """Return the name of an extra and the command that installs it, to follow the word "needs"."""
-    quoted = " ".join(f'"{requirement}"' for requirement in REQUIREMENTS[extra])
-    return f"the extra minikafka[{extra}]: pip install {quoted}"
+    """Return the name of an extra and how to install it, as text that can follow "needs".
+
+    The instruction fits the tool that created the running environment: pip, pipx or uv.
+    """
+    quoted = [f'"{requirement}"' for requirement in REQUIREMENTS[extra]]
+    return f"the extra minikafka[{extra}]: {_instruction(Path(sys.prefix), quoted)}"
+
+
+def _instruction(environment: Path, requirements: list[str]) -> str:
+    packages = " ".join(requirements)
+    options = " ".join(f"--with {requirement}" for requirement in requirements)
+    if (environment / "pipx_metadata.json").exists():
+        if environment.parent.name == "venvs":
+            return f"pipx inject {shlex.quote(environment.name)} {packages}"
+        return f"repeat your `pipx run` command with {options}"
+    if (environment / "uv-receipt.toml").exists():
+        return f"repeat your `uv tool install` command with {options}"
+    # uvx runs a tool from a temporary environment in the `archive-vN` directory of uv's cache.
+    if environment.parent.name.startswith("archive-v"):
+        return f"repeat your `uvx` command with {options}"
+    return f"pip install {packages}"

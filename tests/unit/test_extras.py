@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import sys
 import tomllib
 from pathlib import Path
 
@@ -33,3 +34,34 @@ def test_nothing_asks_an_index_for_minikafka():
     patterns = ("*.md", "docs/**/*.md", "minikafka/**/*.py", "clients/**/*.py")
     files = [path for pattern in patterns for path in ROOT.glob(pattern)]
     assert [path for path in files if by_name.search(path.read_text())] == []
+
+
+WITH = '--with "cramjam>=2.9" --with "lz4>=4.3"'
+
+
+@pytest.mark.parametrize(
+    ("prefix", "marker", "instruction"),
+    [
+        ("project/.venv", "pyvenv.cfg", 'pip install "cramjam>=2.9" "lz4>=4.3"'),
+        (
+            "pipx/venvs/minikafka",
+            "pipx_metadata.json",
+            'pipx inject minikafka "cramjam>=2.9" "lz4>=4.3"',
+        ),
+        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "cramjam>=2.9" "lz4>=4.3"'),
+        ("pipx/.cache/793c0b", "pipx_metadata.json", f"repeat your `pipx run` command with {WITH}"),
+        (
+            "uv/tools/minikafka",
+            "uv-receipt.toml",
+            f"repeat your `uv tool install` command with {WITH}",
+        ),
+        ("uv/archive-v0/d7LH2H", "pyvenv.cfg", f"repeat your `uvx` command with {WITH}"),
+    ],
+)
+def test_hint_matches_the_installer(tmp_path, monkeypatch, prefix, marker, instruction):
+    environment = tmp_path / prefix
+    environment.mkdir(parents=True)
+    (environment / marker).touch()
+    monkeypatch.setattr(sys, "prefix", str(environment))
+
+    assert install_hint("compression") == f"the extra minikafka[compression]: {instruction}"
