@@ -1,4 +1,5 @@
-// The frame of the console: navigation, theme, and the view that the address names.
+// The console's entry point. It draws the navigation, applies the theme and shows the view that the
+// URL selects.
 
 import { address, here } from "./core/address.js";
 import { h, patch } from "./core/dom.js";
@@ -20,8 +21,10 @@ import { whatIfView } from "./views/what-if.js";
 
 /** @typedef {(query: Query) => import("./core/dom.js").Child} View */
 
-/** Each section's label, and its views; the first is where its link leads.
- * @type {[string, Record<string, View>][]} */
+/**
+ * The label and the views of each section. The navigation links to a section's first view.
+ * @type {[string, Record<string, View>][]}
+ */
 const SECTIONS = [
   ["Cluster", { cluster: clusterView }],
   [
@@ -65,7 +68,10 @@ function sidebar(current) {
     const state = { href: address(view), "aria-current": label === current && "page" };
     return h("a", state, icon(view), label);
   });
-  const toggle = { onclick: switchTheme, "aria-label": "Switch between light and dark" };
+  const toggle = {
+    onclick: switchTheme,
+    "aria-label": "Switch between the light and the dark theme",
+  };
   return h(
     "header.sidebar",
     null,

@@ -1,16 +1,17 @@
-// What the server sends. Whatever may exceed 2^53 is a `Long`; times are ms since 1970.
+// The types of the server's responses. A number that may exceed 2^53 is sent as a `Long` string.
+// Times are in milliseconds since the epoch.
 
 type Long = string;
 type Tone = "good" | "warn" | "bad" | "info" | "plain";
 type Query = Record<string, string>;
 type Changes = Record<string, string | number | null | undefined>;
 
-/** A null value is a gap: no page was open. */
+/** A point in a chart. A null value marks a gap during which no page was open. */
 type Point = [at: number, value: number | null];
-/** `missing` says, in sentences, what the cluster did not tell. */
-type Told = { missing: string[] };
+/** `missing` holds sentences that describe the data that the cluster did not provide. */
+type Incomplete = { missing: string[] };
 type Paged<Row> = { rows: Row[]; page: number; pages: number; total: number };
-type Happening = { id: number; at: number; tone: Tone | "gap"; text: string; why: string };
+type TimelineEvent = { id: number; at: number; tone: Tone | "gap"; text: string; why: string };
 
 type About = { version: string; readOnly: boolean; whatIf: boolean; registry: boolean };
 type Health = {
@@ -34,7 +35,7 @@ type Quorum = {
   highWatermark: Long;
   replicas: { id: number; isVoter: boolean; logEnd: Long }[];
 };
-type ClusterView = Told & {
+type ClusterView = Incomplete & {
   id: string;
   brokers: Broker[];
   quorum: Quorum | null;
@@ -42,7 +43,7 @@ type ClusterView = Told & {
   partitions: number;
   underReplicated: number;
   offline: number;
-  timeline: Happening[];
+  timeline: TimelineEvent[];
 };
 type Rates = { records: Point[]; bytes: Point[]; sizes: Record<number, Long> };
 
@@ -68,10 +69,10 @@ type TopicView = Paged<Partition> & {
   readers: Readers | null;
   minInSync: number | null;
   records: Point[];
-  timeline: Happening[];
+  timeline: TimelineEvent[];
 };
 type Reader = { group: string; offsets: Record<number, Long | undefined> };
-type Readers = Told & { groups: Reader[]; total: number };
+type Readers = Incomplete & { groups: Reader[]; total: number };
 type Config = {
   name: string;
   value: string | null;
@@ -81,7 +82,7 @@ type Config = {
   documentation: string | null;
 };
 
-/** A key, value or header; null is Kafka's null. */
+/** A formatted key, value or header value. It is null if the field is null in the record. */
 type Shown = { text: string; as: string; bytes: number; isCut: boolean; note: string } | null;
 type LogRecord = {
   partition: number;
@@ -95,7 +96,7 @@ type LogRecord = {
   headers: [string, Shown][];
   headerCount: number;
 };
-type RecordPage = Told & {
+type RecordPage = Incomplete & {
   records: LogRecord[];
   next: string | null;
   ends: string;
@@ -123,7 +124,7 @@ type Position = {
   lag: Long | null;
   owners: string[];
 };
-type GroupView = Told &
+type GroupView = Incomplete &
   Paged<Position> & {
     type: string;
     state: string;
@@ -132,7 +133,7 @@ type GroupView = Told &
     memberCount: number;
     topics: string[];
     lags: Point[];
-    timeline: Happening[];
+    timeline: TimelineEvent[];
   };
 type Move = { topic: string; partition: number; old: Long | null; new: Long };
 
@@ -153,12 +154,12 @@ type Hold = {
   producer: Long | null;
   transaction: string | null;
 };
-type Transactions = Told & { open: Transaction[]; total: number; holds: Hold[]; now: number };
+type Transactions = Incomplete & { open: Transaction[]; total: number; holds: Hold[]; now: number };
 type Listing = Paged<string[]> & { refusal: string | null };
 
 type Terms = [term: string, meaning: string][];
 type SceneEntry = { name: string; title: string; summary: string; brokers: number; terms: Terms };
-type Letter = {
+type TrackedRecord = {
   name: string;
   acks: "all" | 1;
   state: string;
@@ -175,7 +176,7 @@ type Picture = {
   faults: Record<number, string | undefined>;
   partitions: Partition[];
   minInSync: number | null;
-  letters: Letter[];
+  letters: TrackedRecord[];
   load: { acknowledged: number; waiting: number; failed: number; read: number } | null;
   hasReader: boolean;
   handovers: Handover[];
@@ -197,6 +198,6 @@ type Playing = {
   isBusy: boolean;
   failure: string | null;
   picture: Picture | null;
-  timeline: Happening[];
+  timeline: TimelineEvent[];
 };
 type WhatIf = { scenes: SceneEntry[]; brokers: number; playing: Playing | null };

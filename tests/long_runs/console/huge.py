@@ -36,8 +36,8 @@ PAGES = {
     "cluster": ("cluster", "Metadata quorum"),
     "topic": ("topic?name=wide", "high watermark"),
     "groups": ("groups", "group-00001"),
-    "transactions": ("transactions", "No partition is held back"),
-    "records": ("records?name=large&order=follow", "of 5.0 MB"),
+    "transactions": ("transactions", "No partition is blocked"),
+    "records": ("records?name=large&order=follow", "full size 5.0 MB"),
 }
 
 

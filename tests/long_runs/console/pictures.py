@@ -20,7 +20,7 @@ PAGES = {
     "topic": ("topic?name=orders", "lag "),
     "configs": ("configs?name=orders", "this topic"),
     "records": ("records?name=orders", "espresso"),
-    "transactional-records": ("records?name=payments", "not stable yet"),
+    "transactional-records": ("records?name=payments", "not yet stable"),
     "record": ("record?name=orders&partition=0&offset=1", "trace"),
     "groups": ("groups", "shipping"),
     "group": ("group?id=billing", "billing-2"),

@@ -52,7 +52,7 @@ def stage(browser: Browser, cluster: Cluster) -> Iterator[tuple[Page, Visitor]]:
 
 def begin(page: Page, name: str) -> None:
     page.get_by_role("link", name=SCENES[name].title).click()
-    page.get_by_role("button", name="Begin").click()
+    page.get_by_role("button", name="Start").click()
 
 
 def play(page: Page, visitor: Visitor, name: str) -> Told:
@@ -61,7 +61,9 @@ def play(page: Page, visitor: Visitor, name: str) -> Told:
     explained = "".join(f"[{term}]" for term, _ in entry["terms"])
     begin(page, name)
     while not told or told[-1]["step"]["next"]:
-        expect(page.locator("main")).to_contain_text(re.compile(f"Step {len(told) + 1}|in vain"))
+        expect(page.locator("main")).to_contain_text(
+            re.compile(f"Step {len(told) + 1}|timed out waiting")
+        )
         page.wait_for_timeout(1000)  # the picture follows the words
         told.append(playing := visitor.get("what-if")["playing"])
         assert playing["failure"] is None
@@ -167,7 +169,7 @@ def test_free_play(stage, cluster):
         expect(tile).to_contain_text("fenced")
         expect(page.locator(".timeline")).to_contain_text(f"Broker {node} has left the ISR")
         page.screenshot(path=GALLERY / f"free-play-{fault}.png", animations="disabled")
-        tile.get_by_role("button", name="Bring back").click()
+        tile.get_by_role("button", name="Restore").click()
         expect(page.locator(".partition .badge.good")).to_have_count(3)
-    page.get_by_role("button", name="End and tidy up").click()
+    page.get_by_role("button", name="End the scene and clean up").click()
     expect(page.get_by_role("link", name="Free play")).to_be_visible()

@@ -1,5 +1,6 @@
-// The address holds the whole state of a view: `#/topic?name=orders&page=2`. Names stand in the
-// query, encoded once, and all is relative, so the console works under any path of a proxy.
+// Reads and builds the URL fragment, which holds the whole state of a view, as in
+// `#/topic?name=orders&page=2`. Names go into the query string and are encoded once. All URLs are
+// relative, so the console works under any path behind a proxy.
 
 /** @returns {{ view: string, query: Query }} */
 export function here() {
@@ -7,7 +8,7 @@ export function here() {
   return { view: view || "cluster", query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** `?a=1&b=2`, without what is null. @param {Changes} query */
+/** Encode a query string such as `?a=1&b=2`, omitting null values. @param {Changes} query */
 export function encode(query) {
   const given = Object.entries(query).filter(([, value]) => value !== null && value !== undefined);
   const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
@@ -19,13 +20,16 @@ export function address(view, query = {}) {
   return `#/${view}${encode(query)}`;
 }
 
-/** The present address with some values changed. @param {Changes} changes */
+/** Return the current URL fragment with some query values changed. @param {Changes} changes */
 export function changed(changes) {
   const { view, query } = here();
   return address(view, { ...query, ...changes });
 }
 
-/** Change the address without a step for the back button, as while typing. @param {Changes} changes */
-export function amend(changes) {
+/**
+ * Change the URL without adding a history entry, for example while the user types.
+ * @param {Changes} changes
+ */
+export function replaceQuery(changes) {
   location.replace(changed(changes));
 }

@@ -1,8 +1,10 @@
-// Views describe the page as a tree of values, and `patch` changes only what differs. So focus,
-// selection and scroll survive every update, and text can never become markup.
+// A minimal virtual DOM. Views describe the page as a tree of values, and `patch` updates only the
+// nodes that differ. Focus, selection and scroll position therefore survive updates, and text is
+// never interpreted as markup.
 
 /**
- * @typedef {Record<string, unknown>} Props `on…` are listeners, `--…` style properties.
+ * @typedef {Record<string, unknown>} Props Names that start with `on` are event listeners,
+ *   and names that start with `--` are CSS custom properties.
  * @typedef {{ tag: string, props: Props, children: Tree[] }} Tag
  * @typedef {Tag | string} Tree
  * @typedef {Tree | number | false | null | undefined | Child[]} Child
@@ -13,7 +15,8 @@ const SVG = "http://www.w3.org/2000/svg";
 const described = new WeakMap();
 
 /**
- * An element: `h("a.button.quiet", { href }, "text")`. Among its siblings it is known by `key`.
+ * Describe an element, as in `h("a.button.quiet", { href }, "text")`. The `key` property identifies
+ * the element among its siblings.
  * @param {string} selector @param {Props | null} [props] @param {Child[]} children @returns {Tag}
  */
 export function h(selector, props, ...children) {
@@ -22,16 +25,21 @@ export function h(selector, props, ...children) {
   return { tag, props: { ...props, class: names || null }, children: children.flatMap(trees) };
 }
 
-/** What is left out keeps its place as empty text, so its siblings stay who they are.
- * @param {Child} child @returns {Tree[]} */
+/**
+ * Flatten a child into trees. An omitted child becomes empty text, so that its siblings keep their
+ * identity.
+ * @param {Child} child @returns {Tree[]}
+ */
 function trees(child) {
   if (Array.isArray(child)) return child.flatMap(trees);
   if (typeof child === "number") return [String(child)];
   return [child || ""];
 }
 
-/** Make the children of `parent` what `wanted` describes.
- * @param {Element} parent @param {Tree[]} wanted */
+/**
+ * Update the children of `parent` to match `wanted`.
+ * @param {Element} parent @param {Tree[]} wanted
+ */
 export function patch(parent, wanted) {
   const present = [...parent.childNodes];
   const had = identities(present.map((node) => described.get(node) ?? ""));
@@ -43,7 +51,7 @@ export function patch(parent, wanted) {
   wanted.forEach((tree, index) => {
     const node = nodes.get(needed[index]) ?? create(tree, parent);
     update(node, tree);
-    // An element that is moved loses focus and selection, so it is the text that gives way.
+    // Moving an element would lose its focus and selection, so skip over text nodes instead.
     if (node instanceof Element && node.parentNode) {
       while (next instanceof Text) next = next.nextSibling;
     }
@@ -52,7 +60,10 @@ export function patch(parent, wanted) {
   });
 }
 
-/** Each sibling's kind, and the how-manieth of that kind it is. @param {Tree[]} siblings */
+/**
+ * Return an id for each sibling, made of its kind and its index among that kind.
+ * @param {Tree[]} siblings
+ */
 function identities(siblings) {
   const counts = new Map();
   return siblings.map((tree) => {
@@ -93,7 +104,10 @@ function set(element, name, value) {
   else element.setAttribute(name, value === true ? "" : String(value));
 }
 
-/** Setting the same value would move the caret. @param {HTMLElement} element @param {string} text */
+/**
+ * Set a form control's value only if it differs, because setting it moves the caret.
+ * @param {HTMLElement} element @param {string} text
+ */
 function setValue(element, text) {
   if (element.tagName === "OPTION") element.setAttribute("value", text);
   else if (Reflect.get(element, "value") !== text) Reflect.set(element, "value", text);

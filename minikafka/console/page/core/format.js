@@ -1,10 +1,11 @@
-// Numbers and times as text. Longs never pass through a double, and every time names its zone.
+// Formats numbers and times. 64-bit counts never pass through a double, and every time includes its
+// time zone.
 
 const UNKNOWN = "–";
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const CLOCK = /** @type {const} */ ({ hour: "2-digit", minute: "2-digit", second: "2-digit" });
-// Swedish writes dates as ISO 8601 does.
+// The Swedish locale formats dates in ISO 8601 order.
 const DAY = new Intl.DateTimeFormat("sv", { dateStyle: "short" });
 const TIME = new Intl.DateTimeFormat("en-GB", { ...CLOCK, timeZoneName: "short" });
 const EXACT = new Intl.DateTimeFormat("en-GB", {
@@ -20,12 +21,15 @@ export function count(value) {
   return value === null || value === undefined ? UNKNOWN : WHOLE.format(BigInt(value));
 }
 
-/** `1.2K` @param {number} value */
+/** Format a number compactly, as in `1.2K`. @param {number} value */
 export function short(value) {
   return SHORT.format(Math.round(value * 10) / 10);
 }
 
-/** `3 topics` @param {Long | number} value @param {string} noun */
+/**
+ * Format a count with a noun, as in `3 topics`.
+ * @param {Long | number} value @param {string} noun
+ */
 export function plural(value, noun) {
   return `${count(value)} ${noun}${String(value) === "1" ? "" : "s"}`;
 }
@@ -46,12 +50,12 @@ export function duration(ms) {
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
 }
 
-/** `14:03:59 CET` @param {number} at */
+/** Format a time of day, as in `14:03:59 CET`. @param {number} at */
 export function time(at) {
   return TIME.format(at);
 }
 
-/** A record's timestamp, which its producer may have set to anything. @param {Long} timestamp */
+/** Format a record's timestamp. A producer may have set it to any value. @param {Long} timestamp */
 export function moment(timestamp) {
   const date = new Date(Number(timestamp));
   if (timestamp === "-1") return "no timestamp";
@@ -59,8 +63,10 @@ export function moment(timestamp) {
   return `${DAY.format(date)} ${EXACT.format(date)}`;
 }
 
-/** The value of a `datetime-local` field, in the zone in which times are shown.
- * @param {string | undefined} timestamp */
+/**
+ * Convert a timestamp to the value of a `datetime-local` field in the local time zone.
+ * @param {string | undefined} timestamp
+ */
 export function toField(timestamp) {
   const date = new Date(Number(timestamp));
   if (Number.isNaN(date.getTime())) return "";

@@ -1,17 +1,21 @@
-// Keeps what is on the screen fresh. A view names what it needs while it is drawn; what no view
-// names any more is no longer asked for. The next request waits for the last answer, so a slow
-// browser or cluster makes nothing pile up.
+// Polls the server for the data on the screen. A view requests its data while it is drawn, and
+// polling stops for data that no view requests any more. Each poll waits for the previous response,
+// so requests do not pile up when the browser or the cluster is slow.
 
 import { encode } from "./address.js";
 import { get, messageOf } from "./server.js";
 
-/** After an error `value` is the last one that came.
- * @template T @typedef {{ value: T | null, error: string | null }} Live */
+/**
+ * The result of polling. After an error, `value` is the last successful result.
+ * @template T @typedef {{ value: T | null, error: string | null }} Live
+ */
 /** @typedef {Live<unknown> & { subject: string, stop: AbortController, wake: () => void }} Feed */
 
 const RETRY_MS = 2000;
-/** So long a hidden page goes on asking: who comes back from the editor wants to see what has
- * happened, but a tab that is forgotten must not burden the brokers for days. */
+/**
+ * How long a hidden page keeps polling. A user who briefly switches to another window wants to see
+ * what happened, but a forgotten tab must not load the brokers for days.
+ */
 const HIDDEN_MS = 15 * 60_000;
 /** @type {Map<string, Feed>} */
 const feeds = new Map();
@@ -30,7 +34,7 @@ export function start(drawPage) {
   redraw();
 }
 
-/** Draw the page again, once for all who ask in this turn. */
+/** Schedule a redraw. All calls within one task result in a single redraw. */
 export function redraw() {
   if (isDue) return;
   isDue = true;
@@ -47,13 +51,14 @@ export function redraw() {
   });
 }
 
-/** Ask for everything now: the user has changed something. */
+/** Poll all data immediately, for example after the user has changed something. */
 export function refresh() {
   for (const feed of feeds.values()) feed.wake();
 }
 
 /**
- * The latest answer to a GET. Until the first one, that for the same topic or group stands in.
+ * Poll a GET route and return its latest response. Until the first response arrives, return an
+ * earlier response for the same topic or group.
  * @template T @param {string} path @param {Changes} [query] @param {number} [everyMs]
  * @returns {Live<T>}
  */
@@ -63,7 +68,8 @@ export function live(path, query = {}, everyMs = 1000) {
 }
 
 /**
- * The latest result of `ask`. With an interval of Infinity it is repeated only by `refresh`.
+ * Call `ask` repeatedly and return its latest result. If the interval is Infinity, only `refresh`
+ * repeats the call.
  * @template T @param {string} key @param {string} subject @param {number} everyMs
  * @param {(signal: AbortSignal) => Promise<T>} ask @returns {Live<T>}
  */
@@ -96,23 +102,25 @@ async function run(feed, everyMs, ask) {
     const timer = Number.isFinite(waitMs) ? setTimeout(feed.wake, waitMs) : undefined;
     await woken;
     clearTimeout(timer);
-    if (document.hidden && Date.now() - lastSeenAt > HIDDEN_MS) await seenAgain();
+    if (document.hidden && Date.now() - lastSeenAt > HIDDEN_MS) await untilVisible();
   }
 }
 
-function seenAgain() {
+function untilVisible() {
   return new Promise((resolve) => {
     document.addEventListener("visibilitychange", resolve, { once: true });
   });
 }
 
-/** What this console can do. Asking for it also tells the server that a page is open.
- * @returns {About | null} */
+/**
+ * Return the console's capabilities. This poll also shows the server that a page is open.
+ * @returns {About | null}
+ */
 export function about() {
   return /** @type {Live<About>} */ (live("about", {}, 2000)).value;
 }
 
-/** Whether to offer changes; it is the server that refuses them. */
+/** Return whether to show controls that change the cluster. The server enforces read-only mode. */
 export function mayChange() {
   return about()?.readOnly === false;
 }

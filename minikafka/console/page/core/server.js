@@ -1,26 +1,28 @@
-// Requests to the console's server.
+// Sends requests to the console's server.
 
-import { amend, encode, here } from "./address.js";
+import { encode, here, replaceQuery } from "./address.js";
 
-/** Move a token from the address, which people share, to the storage of this origin. */
+/** Move the token from the URL to local storage, because people share URLs. */
 export function keepToken() {
   const { token } = here().query;
   if (token === undefined) return;
   localStorage.setItem("token", token);
-  amend({ token: null });
+  replaceQuery({ token: null });
 }
 
-/** Throws an Error whose message is for the user.
- * @param {string} path @param {RequestInit} [options] */
+/**
+ * Send a request. On failure, throw an Error whose message can be shown to the user.
+ * @param {string} path @param {RequestInit} [options]
+ */
 async function request(path, options = {}) {
   const token = localStorage.getItem("token");
   const headers = new Headers({ "Content-Type": "application/json" });
   if (token) headers.set("X-Console-Token", encodeURIComponent(token));
   const response = await fetch(`api/${path}`, { ...options, headers }).catch(() => {
-    throw new Error("The console does not answer. Is it still running?");
+    throw new Error("The console server is not responding. Check that it is still running.");
   });
   if (response.ok) return response;
-  throw new Error((await response.text()) || `The console answered ${response.status}.`);
+  throw new Error((await response.text()) || `The server returned status ${response.status}.`);
 }
 
 /** @param {string} path @param {Changes} query @param {AbortSignal} [signal] */
@@ -33,8 +35,10 @@ export async function post(path, body) {
   return (await request(path, { method: "POST", body: JSON.stringify(body) })).json();
 }
 
-/** Hand a response to the user as a file.
- * @param {string} path @param {Changes} query @param {string} name */
+/**
+ * Save the response to a GET request as a file.
+ * @param {string} path @param {Changes} query @param {string} name
+ */
 export async function download(path, query, name) {
   const link = document.createElement("a");
   link.href = URL.createObjectURL(await (await request(path + encode(query))).blob());

@@ -1,11 +1,11 @@
-// A broker as a tile.
+// The tile that shows one broker.
 
 import { h } from "../core/dom.js";
 import { icon } from "./icons.js";
 import { badge } from "./panels.js";
 
 /** @type {Record<Broker["state"], [Tone, string]>} */
-const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["warn", "no answer"] };
+const STATES = { up: ["good", "up"], fenced: ["bad", "fenced"], silent: ["warn", "no response"] };
 
 /** @param {Broker} broker @param {import("../core/dom.js").Child[]} more */
 export function brokerTile({ id, state, role }, ...more) {

@@ -1,4 +1,4 @@
-// One value over time. Where no page was open nothing was measured, and the chart says so.
+// A chart of one value over time. Periods in which no page was open are marked as not monitored.
 
 import { h } from "../core/dom.js";
 import { time } from "../core/format.js";
@@ -28,8 +28,8 @@ export function chart(label, points, format) {
   const gaps = points.map(([at, value], index) => {
     if (value !== null) return [];
     const [from, to] = [x(at), x(points[index + 1]?.[0] ?? end)];
-    const place = { "--from": `${from}%`, "--to": `${to}%`, title: "not watched" };
-    return h("div.gap", place, to - from > 25 && "not watched");
+    const position = { "--from": `${from}%`, "--to": `${to}%`, title: "not monitored" };
+    return h("div.gap", position, to - from > 25 && "not monitored");
   });
 
   const frame = { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" };

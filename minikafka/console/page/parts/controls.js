@@ -1,6 +1,6 @@
-// Fields, buttons, tabs and pagers.
+// Form fields, buttons, tabs and pagination links.
 
-import { amend, changed } from "../core/address.js";
+import { changed, replaceQuery } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { count } from "../core/format.js";
 
@@ -17,7 +17,7 @@ export function field(label, control, hint) {
   return h("label.field", { key: label }, h("span", null, label), control, below);
 }
 
-/** @param {Record<string, string>} labels by value @param {Props} props */
+/** @param {Record<string, string>} labels keyed by option value @param {Props} props */
 export function select(labels, props) {
   const options = Object.entries(labels).map(([value, text]) => h("option", { value }, text));
   return h("select", props, options);
@@ -28,14 +28,18 @@ export function entered(event) {
   return /** @type {HTMLInputElement} */ (event.target).value;
 }
 
-/** Narrows a list while one types. @param {string} label @param {Query} query */
+/**
+ * Return a search field that filters a list as the user types.
+ * @param {string} label @param {Query} query
+ */
 export function filter(label, query) {
   return h("input", {
     type: "search",
     "aria-label": label,
     placeholder: label,
     value: query.filter,
-    oninput: (/** @type {Event} */ event) => amend({ filter: entered(event) || null, page: null }),
+    oninput: (/** @type {Event} */ event) =>
+      replaceQuery({ filter: entered(event) || null, page: null }),
   });
 }
 

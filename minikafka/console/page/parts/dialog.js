@@ -1,4 +1,4 @@
-// A form in front of the page. Every change to the cluster passes one.
+// Modal form dialogs. The user confirms changes to topics, records and groups in such a dialog.
 
 import { h, patch } from "../core/dom.js";
 import { refresh } from "../core/live.js";
@@ -9,9 +9,9 @@ import { notice } from "./panels.js";
 /**
  * @typedef {object} Form
  * @property {string} title
- * @property {(values: Query) => import("../core/dom.js").Child} body drawn again at each input
+ * @property {(values: Query) => import("../core/dom.js").Child} body redrawn on each input
  * @property {string} action the label of the button that submits
- * @property {(values: Query) => Promise<unknown>} submit what it throws is shown in the form
+ * @property {(values: Query) => Promise<unknown>} submit may throw an error to show
  * @property {boolean} [destroys]
  */
 
@@ -56,12 +56,15 @@ export function openForm({ title, body, action, submit, destroys }) {
   dialog.showModal();
 }
 
-/** Do something that needs no form, and tell if it fails. @param {Promise<unknown>} work */
+/**
+ * Run an action that needs no form, and show a dialog if the action fails.
+ * @param {Promise<unknown>} work
+ */
 export async function attempt(work) {
   try {
     await work;
   } catch (error) {
     const body = () => notice("bad", messageOf(error));
-    openForm({ title: "That did not work", body, action: "Close", submit: async () => {} });
+    openForm({ title: "The action failed", body, action: "Close", submit: async () => {} });
   }
 }

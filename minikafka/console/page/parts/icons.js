@@ -1,4 +1,4 @@
-// Line drawings on a grid of 16. Each tone has its own shape, so colour is never the only sign.
+// Line icons on a 16 by 16 grid. Each tone has a different shape, so colour is never the only cue.
 
 import { h } from "../core/dom.js";
 
@@ -23,7 +23,7 @@ const PATHS = {
   leader: "M8 2l1.8 3.9l4.2.5l-3.1 2.9l.8 4.2l-3.7-2.1l-3.7 2.1l.8-4.2l-3.1-2.9l4.2-.5z",
 };
 
-/** Nothing for a name without a drawing. @param {string} name */
+/** Return the icon with the given name, or nothing if there is none. @param {string} name */
 export function icon(name) {
   const d = PATHS[name];
   return d && h("svg.icon", { viewBox: "0 0 16 16", "aria-hidden": "true" }, h("path", { d }));

@@ -1,4 +1,4 @@
-// What every view is laid out with.
+// Layout components that all views share: headings, cards, badges, notices and tables.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -42,9 +42,11 @@ export function facts(...pairs) {
   return h("dl.facts", null, each);
 }
 
-/** A title that begins with `#` stands over numbers.
+/**
+ * Return a table. A title that starts with `#` marks a numeric column.
  * @param {string[]} titles @param {[key: string | number, ...cells: Child[]][]} rows
- * @param {Child} whenEmpty */
+ * @param {Child} whenEmpty
+ */
 export function table(titles, rows, whenEmpty) {
   if (!rows.length) return empty(whenEmpty);
   const kinds = titles.map((title) => ({ class: title.startsWith("#") && "number" }));
@@ -60,13 +62,15 @@ export function table(titles, rows, whenEmpty) {
   return h("div.scrolls", { key: "table" }, whole);
 }
 
-/** What has come, under a word on what has not.
- * @template T @param {import("../core/live.js").Live<T>} source @param {(value: T) => Child} show */
+/**
+ * Show polled data, preceded by notices about errors and missing parts.
+ * @template T @param {import("../core/live.js").Live<T>} source @param {(value: T) => Child} show
+ */
 export function loaded({ value, error }, show) {
   if (value === null) return error ? notice("bad", error) : h("p.empty.late", null, "Loading…");
-  const missing = /** @type {Partial<Told>} */ (value).missing ?? [];
+  const missing = /** @type {Partial<Incomplete>} */ (value).missing ?? [];
   return [
-    error && notice("bad", error, " What follows is the last answer."),
+    error && notice("bad", error, " The data below may be out of date."),
     missing.length > 0 && notice("warn", missing.join(" ")),
     show(value),
   ];
@@ -79,5 +83,5 @@ export function topicLink(name, text = name) {
 
 /** @param {string} id */
 export function groupLink(id) {
-  return h("a", { href: address("group", { id }) }, id || "(the empty name)");
+  return h("a", { href: address("group", { id }) }, id || "(empty group id)");
 }

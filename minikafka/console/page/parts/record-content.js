@@ -1,6 +1,6 @@
-// Keys, values and headers as they are shown in the list of records and on a record's page.
+// Displays keys, values and headers in the list of records and on a record's page.
 
-import { amend } from "../core/address.js";
+import { replaceQuery } from "../core/address.js";
 import { h } from "../core/dom.js";
 import { bytes } from "../core/format.js";
 import { about } from "../core/live.js";
@@ -8,7 +8,7 @@ import { entered, field, select } from "./controls.js";
 import { badge } from "./panels.js";
 
 const FORMATS = {
-  "": "Detect",
+  "": "Auto-detect",
   text: "Text",
   json: "JSON",
   int32: "int32",
@@ -24,7 +24,7 @@ export function content(shown) {
   const isBytes = shown.as === "hex";
   return [
     h("span.content", null, isBytes && h("span.absent", null, "hex"), shown.text),
-    shown.isCut && h("small.muted", null, `… of ${bytes(shown.bytes)}`),
+    shown.isCut && h("small.muted", null, `… full size ${bytes(shown.bytes)}`),
     shown.note && h("small.note", null, shown.note),
   ];
 }
@@ -32,7 +32,7 @@ export function content(shown) {
 /** @param {LogRecord} record */
 export function kindBadge({ kind }) {
   if (kind === "aborted") return badge("bad", "aborted");
-  if (kind === "undecided") return badge("warn", "not stable yet");
+  if (kind === "undecided") return badge("warn", "not yet stable");
   return kind === "marker" && badge("plain", "marker");
 }
 
@@ -40,7 +40,8 @@ export function kindBadge({ kind }) {
 export function formatFields(query, ...parts) {
   const formats = about()?.registry ? { ...FORMATS, registry: "Schema registry" } : FORMATS;
   return parts.map(([name, label]) => {
-    const onchange = (/** @type {Event} */ event) => amend({ [name]: entered(event) || null });
+    const onchange = (/** @type {Event} */ event) =>
+      replaceQuery({ [name]: entered(event) || null });
     return field(label, select(formats, { value: query[name] ?? "", onchange }));
   });
 }

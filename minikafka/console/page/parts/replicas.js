@@ -1,17 +1,17 @@
-// A partition's replicas on one axis of offsets, with the marks that Kafka keeps on it.
+// Draws a partition's replicas on a shared offset axis, with the high watermark and other offsets.
 
 import { h } from "../core/dom.js";
 import { bytes, count } from "../core/format.js";
 import { icon } from "./icons.js";
 import { badge } from "./panels.js";
 
-const FEWEST_CELLS = 16n;
-const MOST_CELLS = 64n;
-const MOST_READERS = 4;
+const MIN_CELLS = 16n;
+const MAX_CELLS = 64n;
+const MAX_READERS = 4;
 
 /**
- * The stretch of the log that shows where its replicas differ. It advances by leaps, so that
- * between them the logs are seen to grow.
+ * Choose the offset range in which the replicas differ. The range advances in jumps, so that the
+ * logs visibly grow between jumps.
  * @param {Partition} partition
  */
 function axis({ replicas, highWatermark, lastStable }) {
@@ -19,16 +19,16 @@ function axis({ replicas, highWatermark, lastStable }) {
     .flatMap((each) => (each === null ? [] : [BigInt(each)]))
     .sort((a, b) => Number(a - b));
   const [least = 0n, most = 0n] = [marks[0], marks.at(-1)];
-  let span = most < FEWEST_CELLS ? FEWEST_CELLS : MOST_CELLS;
+  let span = most < MIN_CELLS ? MIN_CELLS : MAX_CELLS;
   while ((most - least) * 2n > span && most >= span) span *= 4n;
-  const leap = span / 2n;
-  const from = most < span ? 0n : (most / leap - 1n) * leap;
+  const jump = span / 2n;
+  const from = most < span ? 0n : (most / jump - 1n) * jump;
   /** @param {Long | null} offset */
   const at = (offset) => {
     const share = Number(((BigInt(offset ?? 0) - from) * 10_000n) / span) / 100;
     return `${Math.min(100, Math.max(0, share))}%`;
   };
-  return { from, at, cells: span <= MOST_CELLS ? span : 1n };
+  return { from, at, cells: span <= MAX_CELLS ? span : 1n };
 }
 
 /** @param {Partition} partition @param {number | null} minInSync */
@@ -36,7 +36,8 @@ function condition({ leader, replicas }, minInSync) {
   const inSync = replicas.filter((each) => each.inSync).length;
   const text = `${inSync} of ${replicas.length} in sync`;
   if (leader < 0) return badge("bad", "no leader");
-  if (inSync < Math.min(minInSync ?? 0, replicas.length)) return badge("bad", `${text}: too few`);
+  if (inSync < Math.min(minInSync ?? 0, replicas.length))
+    return badge("bad", `${text}: below min ISR`);
   return badge(inSync < replicas.length ? "warn" : "good", text);
 }
 
@@ -55,12 +56,15 @@ function lane({ leader, highWatermark }, { broker, inSync, logEnd }, { at }) {
       h("i.written"),
       h("i.committed"),
     ),
-    h("span.number", null, logEnd === null ? h("small", null, "no answer") : count(logEnd)),
+    h("span.number", null, logEnd === null ? h("small", null, "unknown") : count(logEnd)),
   );
 }
 
-/** A labelled place under the lanes. @param {string} kind @param {string} at
- * @param {string} name @param {Long} offset @param {string} [more] */
+/**
+ * Return a labelled offset marker for display below the replicas.
+ * @param {string} kind @param {string} at
+ * @param {string} name @param {Long} offset @param {string} [more]
+ */
 function mark(kind, at, name, offset, more) {
   const side = Number.parseFloat(at) > 50 && "before";
   const label = h("span", null, h("span.name", null, name), h("b", null, count(offset)), more);
@@ -106,7 +110,7 @@ export function partitionFigure(partition, minInSync, readers = []) {
       { key: `marks ${scale.from}` },
       highWatermark && mark("high", scale.at(highWatermark), "high watermark", highWatermark),
       isHeld && mark("stable", scale.at(lastStable), "last stable offset", lastStable),
-      positions.slice(0, MOST_READERS),
+      positions.slice(0, MAX_READERS),
     ),
   );
 }

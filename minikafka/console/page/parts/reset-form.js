@@ -1,4 +1,5 @@
-// Resetting a group's offsets: first a plan, then exactly the offsets that the plan has shown.
+// The forms for resetting and deleting a group's offsets. A reset first shows a plan and then
+// commits exactly the planned offsets.
 
 import { h } from "../core/dom.js";
 import { count, fromField, plural, ZONE } from "../core/format.js";
@@ -8,28 +9,31 @@ import { openForm } from "./dialog.js";
 import { table } from "./panels.js";
 
 const TARGETS = {
-  earliest: "The start",
-  latest: "The end",
-  time: "A time",
-  offset: "An offset",
-  shift: "Forward or back by",
+  earliest: "Earliest offset",
+  latest: "Latest offset",
+  time: "Date and time",
+  offset: "Specific offset",
+  shift: "Shift by a number of offsets",
 };
-const MOST_ROWS = 200;
+const MAX_ROWS = 200;
 
 /** @param {string} id @param {GroupView} group */
 export function resetOffsets(id, { topics, type }) {
-  const choices = { "": "All of its topics", ...Object.fromEntries(topics.map((t) => [t, t])) };
+  const choices = {
+    "": "All of the group's topics",
+    ...Object.fromEntries(topics.map((t) => [t, t])),
+  };
   const when = { name: "time", type: "datetime-local", step: 1, required: true };
   const number = { name: "number", pattern: "-?[0-9]+", required: true };
   openForm({
     title: `Reset the offsets of ${id}`,
     body: ({ to }) => [
       field("Topic", select(choices, { name: "topic", value: "" })),
-      field("To", select(TARGETS, { name: "to" })),
+      field("Reset to", select(TARGETS, { name: "to" })),
       to === "time" && field(`Time in ${ZONE}`, h("input", when)),
       (to === "offset" || to === "shift") && field("Number", h("input", number)),
     ],
-    action: "Show what that would do",
+    action: "Preview the reset",
     submit: async ({ topic, to, time, number }) => {
       const plan = await post("group/plan", { id, topic, to, number: number ?? fromField(time) });
       confirm(id, type, plan.moves);
@@ -41,22 +45,22 @@ export function resetOffsets(id, { topics, type }) {
 function effect(move) {
   if (move.old === null) return "starts here";
   const ahead = BigInt(move.new) - BigInt(move.old);
-  if (ahead === 0n) return "stays";
-  return ahead > 0 ? `skips ${count(ahead)}` : `reads ${count(-ahead)} again`;
+  if (ahead === 0n) return "no change";
+  return ahead > 0 ? `skips ${count(ahead)}` : `rereads ${count(-ahead)}`;
 }
 
 /** @param {string} id @param {string} type @param {Move[]} moves */
 function confirm(id, type, moves) {
   const body = () => [
     table(
-      ["Partition", "#Now", "#Then", "The group"],
-      moves.slice(0, MOST_ROWS).map((move) => {
-        const place = `${move.topic}-${move.partition}`;
-        return [place, place, count(move.old), count(move.new), effect(move)];
+      ["Partition", "#Current offset", "#New offset", "Effect"],
+      moves.slice(0, MAX_ROWS).map((move) => {
+        const name = `${move.topic}-${move.partition}`;
+        return [name, name, count(move.old), count(move.new), effect(move)];
       }),
       "The group has no offsets.",
     ),
-    moves.length > MOST_ROWS && h("p.muted", null, `And ${count(moves.length - MOST_ROWS)} more.`),
+    moves.length > MAX_ROWS && h("p.muted", null, `And ${count(moves.length - MAX_ROWS)} more.`),
   ];
   openForm({
     title: `Reset ${plural(moves.length, "offset")} of ${id}?`,
@@ -68,9 +72,10 @@ function confirm(id, type, moves) {
 }
 
 /** @param {string} id @param {GroupView} group */
-export function forgetTopic(id, { topics, type }) {
+export function deleteOffsets(id, { topics, type }) {
   const choices = Object.fromEntries(topics.map((topic) => [topic, topic]));
-  const hint = "The group loses its place in this topic. Its other offsets and all records stay.";
+  const hint =
+    "The group's offsets for this topic are deleted. Other offsets and all records are kept.";
   openForm({
     title: `Delete offsets of ${id}?`,
     body: () => field("Topic", select(choices, { name: "topic" }), hint),

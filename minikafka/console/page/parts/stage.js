@@ -1,4 +1,4 @@
-// The picture of a scene: nodes, the scene's partitions, and what its clients have seen.
+// The diagram of a guided scene, with its nodes, its partitions and the results of its clients.
 
 import { h } from "../core/dom.js";
 import { count } from "../core/format.js";
@@ -24,7 +24,7 @@ export function nodes({ brokers, faults }, controls) {
 export function partitions(picture, caption) {
   const figures = picture.partitions.map((each) => partitionFigure(each, picture.minInSync));
   const all = h("div.partitions", null, figures);
-  return figures.length > 0 && card("The logs", [caption, legend()], all);
+  return figures.length > 0 && card("Logs", [caption, legend()], all);
 }
 
 /** @param {Picture} picture */
@@ -32,22 +32,22 @@ export function clients({ letters, load, hasReader }) {
   const sent = table(
     ["Record", "Sent with", "Producer", hasReader ? "Consumer" : "", "#Offset"],
     letters.map(({ name, acks, state, offset, isRead }) => {
-      const fate = badge(TONES[state] ?? "bad", TONES[state] ? state : "acknowledged, but lost");
-      const read = isRead ? badge("good", "has read it") : badge("plain", "sees nothing");
-      return [name, name, `acks=${acks}`, fate, hasReader && read, count(offset)];
+      const outcome = badge(TONES[state] ?? "bad", TONES[state] ? state : "acknowledged, but lost");
+      const read = isRead ? badge("good", "read") : badge("plain", "not read");
+      return [name, name, `acks=${acks}`, outcome, hasReader && read, count(offset)];
     }),
     "",
   );
   return [
-    letters.length > 0 && card("The records", null, h("div.letters", null, sent)),
+    letters.length > 0 && card("Records", null, h("div.letters", null, sent)),
     load &&
       card(
-        "The load",
-        "records, written with acks=all",
+        "Workload",
+        "records written with acks=all",
         facts(
           ["Acknowledged", count(load.acknowledged)],
           ["Waiting", count(load.waiting)],
-          ["Given up", count(load.failed)],
+          ["Failed", count(load.failed)],
           ["Read", count(load.read)],
         ),
       ),
@@ -55,10 +55,10 @@ export function clients({ letters, load, hasReader }) {
 }
 
 /** @param {Handover} handover @param {Handover["partitions"][number]} partition */
-function fate({ leaver }, { before, after, wasStopped }) {
+function outcome({ leaver }, { before, after, wasStopped }) {
   if (before === leaver) return badge("plain", `${before} → ${after}`);
   if (before !== after) return badge("bad", `${before} → ${after}`);
-  return wasStopped ? badge("warn", `${before} paused`) : badge("good", `${before} read on`);
+  return wasStopped ? badge("warn", `${before} paused`) : badge("good", `${before} kept reading`);
 }
 
 /** @param {Picture} picture */
@@ -68,9 +68,13 @@ export function handovers({ handovers: all }) {
   const titles = ["Assignor", ...first.partitions.map((_, number) => `Partition ${number}`)];
   const rows = table(
     titles,
-    all.map((each) => [each.assignor, each.assignor, ...each.partitions.map((p) => fate(each, p))]),
+    all.map((each) => [
+      each.assignor,
+      each.assignor,
+      ...each.partitions.map((p) => outcome(each, p)),
+    ]),
     "",
   );
   const occasion = `when member ${first.leaver} leaves`;
-  return card("Who reads each partition", occasion, h("div.handovers", null, rows));
+  return card("Partition owners", occasion, h("div.handovers", null, rows));
 }

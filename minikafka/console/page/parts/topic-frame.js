@@ -1,4 +1,4 @@
-// The head that a topic's views share, and the changes to a topic as a whole.
+// The header that all views of a topic share, and the forms for expanding or deleting the topic.
 
 import { address, here } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -33,10 +33,10 @@ function grow(name) {
     title: `Add partitions to ${name}`,
     body: () =>
       field(
-        "Partitions in all",
+        "Total number of partitions",
         h("input", { name: "partitions", type: "number", min: 2, required: true }),
-        "This cannot be undone. Keys will go to other partitions than before, so the new records " +
-          "of a key may be read before its old ones.",
+        "This cannot be undone. Keys will map to different partitions, so a consumer may read " +
+          "a key's new records before its old ones.",
       ),
     action: "Add partitions",
     submit: (values) => post("topic/grow", { name, ...values }),
@@ -48,8 +48,8 @@ function remove(name) {
   openForm({
     title: `Delete ${name}?`,
     body: () => [
-      h("p", null, "All of its records are deleted, on every broker. This cannot be undone."),
-      field("Type its name to confirm", h("input", { name: "confirm", required: true })),
+      h("p", null, "This deletes all records of the topic on every broker. This cannot be undone."),
+      field("Type the topic's name to confirm", h("input", { name: "confirm", required: true })),
     ],
     action: "Delete the topic",
     destroys: true,

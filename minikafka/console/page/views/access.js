@@ -1,4 +1,4 @@
-// Users, rights and quotas, to look at.
+// The read-only view of SCRAM users, ACLs and quotas.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -11,15 +11,20 @@ const KINDS = [
     kind: "users",
     label: "Users",
     titles: ["User", "Mechanism", "#Iterations"],
-    none: "No user has a SCRAM password. Users of other mechanisms are not kept in the cluster.",
+    none: "No user has a SCRAM password. The cluster stores no users for other mechanisms.",
   },
   {
     kind: "rights",
-    label: "Rights",
+    label: "ACLs",
     titles: ["Principal", "Permission", "Operation", "Resource", "Name", "From host"],
     none: "There are no ACLs.",
   },
-  { kind: "quotas", label: "Quotas", titles: ["For", "Quota", "#Limit"], none: "No quota is set." },
+  {
+    kind: "quotas",
+    label: "Quotas",
+    titles: ["Entity", "Quota", "#Limit"],
+    none: "There are no quotas.",
+  },
 ];
 
 /** @param {Query} query */
@@ -38,12 +43,12 @@ export function accessView(query) {
     table(
       shown.titles,
       list.rows.map((row) => [row.join(" "), ...row]),
-      list.refusal ?? (query.filter ? "Nothing matches." : shown.none),
+      list.refusal ?? (query.filter ? "Nothing matches the filter." : shown.none),
     );
   return [
     heading(
       "Access",
-      "Change these with minikafka users, acls and quotas.",
+      "To make changes, use the commands minikafka users, minikafka acls and minikafka quotas.",
       filter("Filter", query),
     ),
     tabs(...links),

@@ -1,4 +1,4 @@
-// The cluster: its health in a sentence, brokers, rates, quorum and timeline.
+// The cluster view, with a health summary, the brokers, rate charts, the quorum and the timeline.
 
 import { h } from "../core/dom.js";
 import { bytes, count, plural, short } from "../core/format.js";
@@ -17,8 +17,8 @@ export function clusterView() {
   return [
     heading(
       "Cluster",
-      size && `${size.join(" and ")}, Kafka's own included · id ${value.id}`,
-      value && trouble(value),
+      size && `${size.join(" and ")}, including internal topics · id ${value.id}`,
+      value && partitionBadges(value),
     ),
     value && health(),
     loaded(cluster, overview),
@@ -26,7 +26,7 @@ export function clusterView() {
 }
 
 /** @param {ClusterView} cluster */
-function trouble({ underReplicated, offline }) {
+function partitionBadges({ underReplicated, offline }) {
   return [
     offline > 0 && badge("bad", `${count(offline)} without a leader`),
     underReplicated > 0 && badge("warn", `${count(underReplicated)} under-replicated`),
@@ -40,7 +40,7 @@ function health() {
     ...value.findings.map(({ problem, remedy }) =>
       h("li", null, problem, h("p.muted", null, remedy)),
     ),
-    ...value.unseen.map((sentence) => h("li.muted", null, sentence)),
+    ...value.unseen.map((sentence) => h("li.muted", null, `Not checked: ${sentence}`)),
   ];
   const tone = value.findings.length ? "warn" : "good";
   if (!details.length) return notice(tone, value.summary);
@@ -61,14 +61,14 @@ function overview(cluster) {
     ),
   );
   const quiet =
-    "Nothing has changed yet. Elections, new leaders and changes of the ISR appear here.";
+    "Nothing has changed yet. Elections, leader changes and ISR changes will appear here.";
   return [
     h("div.tiles", { key: "brokers" }, tiles),
     h(
       "div.columns",
       { key: "rates" },
       chart("Records written", rates?.records ?? [], (value) => `${short(value)}/s`),
-      chart("Growth of the logs, all replicas", rates?.bytes ?? [], (value) => `${bytes(value)}/s`),
+      chart("Log growth, all replicas", rates?.bytes ?? [], (value) => `${bytes(value)}/s`),
     ),
     h(
       "div.columns.uneven",
@@ -87,13 +87,13 @@ function holdings({ leaders, replicas }, size) {
 
 /** @param {Quorum | null} quorum */
 function quorumCard(quorum) {
-  if (!quorum) return card("Metadata quorum", null, empty("It is not known; the reason is above."));
+  if (!quorum) return card("Metadata quorum", null, empty("Unavailable. See the notice above."));
   const replicas = table(
-    ["Node", "Role", "#Log end", "#Behind"],
+    ["Node", "Role", "#Log end", "#Lag"],
     quorum.replicas.map(({ id, isVoter, logEnd }) => {
       const role = id === quorum.leader ? "leader" : isVoter ? "voter" : "observer";
       const behind = BigInt(quorum.highWatermark) - BigInt(logEnd);
-      if (logEnd === "-1") return [id, id, role, count(null), badge("warn", "not heard")];
+      if (logEnd === "-1") return [id, id, role, count(null), badge("warn", "no fetch yet")];
       return [id, id, role, count(logEnd), count(behind > 0 ? behind : 0)];
     }),
     "",

@@ -1,4 +1,4 @@
-// A topic's configs with their sources. A change touches one config and no other.
+// The view of a topic's configs and their sources. Each change affects only one config.
 
 import { h } from "../core/dom.js";
 import { live, mayChange } from "../core/live.js";
@@ -27,7 +27,7 @@ export function configsView(query) {
           config.isOwn ? badge("info", config.source) : h("span.muted", null, config.source),
           mayChange() && actions(name, config),
         ]),
-      "No config has that in its name.",
+      "No config matches the filter.",
     );
   const search = filter("Filter by name", query);
   return [topicFrame(name), loaded(configs, (all) => card("Configs", search, rows(all)))];
@@ -44,16 +44,21 @@ function actions(name, config) {
   return h(
     "div.row.end",
     null,
-    config.isOwn && button("Back to default", () => revert(name, config), { class: "quiet" }),
+    config.isOwn && button("Reset to default", () => revert(name, config), { class: "quiet" }),
     button("Change", () => change(name, config), label),
   );
 }
 
 /** @param {Config} config @param {string | null} value */
 function preview(config, value) {
-  const warning = DELETING.test(config.name) && " Records that it no longer covers are deleted.";
-  const words = ["From ", h("b", null, shown(config.value)), " to ", h("b", null, shown(value))];
-  return notice(warning ? "warn" : "info", words, ". No other config changes.", warning);
+  const warning = DELETING.test(config.name) && " Records outside the new limits will be deleted.";
+  const words = [
+    "The value changes from ",
+    h("b", null, shown(config.value)),
+    " to ",
+    h("b", null, shown(value)),
+  ];
+  return notice(warning ? "warn" : "info", words, ". Other configs are not affected.", warning);
 }
 
 /** @param {string} name @param {Config} config */
@@ -74,9 +79,9 @@ function change(name, config) {
 /** @param {string} name @param {Config} config */
 function revert(name, config) {
   openForm({
-    title: `Set ${config.name} back to its default?`,
+    title: `Reset ${config.name} to its default?`,
     body: () => preview(config, config.fallback ?? "its default"),
-    action: "Back to default",
+    action: "Reset to default",
     submit: () => post("topic/configure", { name, key: config.name, value: null }),
   });
 }

@@ -1,4 +1,4 @@
-// A group: its members and what they own, its lag over time, and its rebalances step by step.
+// The view of one group, with its members and their partitions, its lag and its rebalances.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -9,7 +9,7 @@ import { chart } from "../parts/chart.js";
 import { button, pager } from "../parts/controls.js";
 import { openForm } from "../parts/dialog.js";
 import { card, heading, loaded, table, topicLink } from "../parts/panels.js";
-import { forgetTopic, resetOffsets } from "../parts/reset-form.js";
+import { deleteOffsets, resetOffsets } from "../parts/reset-form.js";
 import { timeline } from "../parts/timeline.js";
 import { stateBadge } from "./groups.js";
 
@@ -32,11 +32,12 @@ export function groupView({ id = "", page }) {
 
 /** @param {string} id @param {GroupView} group */
 function actions(id, group) {
-  const idle = group.memberCount ? { disabled: true, title: "Stop its members first" } : {};
+  const idle = group.memberCount ? { disabled: true, title: "Stop the group's members first" } : {};
   const remove = () =>
     openForm({
       title: `Delete ${id}?`,
-      body: () => h("p", null, "Its offsets are deleted. The records of its topics stay."),
+      body: () =>
+        h("p", null, "This deletes the group's committed offsets. No records are deleted."),
       action: "Delete the group",
       destroys: true,
       submit: async () => {
@@ -46,7 +47,7 @@ function actions(id, group) {
     });
   return [
     button("Reset offsets", () => resetOffsets(id, group), idle),
-    button("Forget a topic", () => forgetTopic(id, group), { disabled: !group.topics.length }),
+    button("Delete offsets", () => deleteOffsets(id, group), { disabled: !group.topics.length }),
     button("Delete", remove, { class: "risky", ...idle }),
   ];
 }
@@ -54,7 +55,7 @@ function actions(id, group) {
 /** @param {GroupView} group */
 function details(group) {
   const isQueue = group.type === "share";
-  const steps = timeline(group.timeline, "When a member joins or leaves, each step appears here.");
+  const steps = timeline(group.timeline, "The steps of each rebalance will appear here.");
   return [
     h(
       "div.columns",
@@ -75,34 +76,34 @@ function details(group) {
 /** @param {GroupView} group */
 function members(group) {
   return table(
-    ["Member", "Owns"],
+    ["Member", "Assigned partitions"],
     group.members.map(({ id, name, client, host, instance, owns, ownsCount, standbys }) => {
-      const chips = owns.map((place) => h("span.badge.plain.arrives", { key: place }, place));
+      const chips = owns.map((each) => h("span.badge.plain.arrives", { key: each }, each));
       const more = ownsCount > owns.length && `and ${count(ownsCount - owns.length)} more`;
       const origin = h("p.muted", null, [instance && client, host].filter(Boolean).join(" · "));
-      const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "nothing"));
+      const owned = h("div.row", null, chips, more, !ownsCount && h("span.muted", null, "none"));
       const spare = standbys.length > 0 && h("p.muted", null, `Standby: ${standbys.join(", ")}`);
       return [id, [h("span", { title: id }, name), origin], [owned, spare]];
     }),
-    "The group has no members now.",
+    "The group has no members.",
   );
 }
 
 /** @param {GroupView} group @param {boolean} isQueue */
 function positions(group, isQueue) {
   const most = Math.max(1, ...group.rows.map(({ lag }) => Number(lag)));
-  const [place, behind] = isQueue ? ["#Start offset", "#Backlog"] : ["#Committed", "#Lag"];
+  const [position, behind] = isQueue ? ["#Start offset", "#Backlog"] : ["#Committed", "#Lag"];
   return table(
-    ["Partition", "Read by", place, "#End", behind, ""],
+    ["Partition", "Member", position, "#End offset", behind, ""],
     group.rows.map(({ topic, partition, committed, end, lag, owners }) => [
       `${topic}-${partition}`,
       topicLink(topic, `${topic}-${partition}`),
-      owners.join(", ") || h("span.muted", null, "nobody"),
+      owners.join(", ") || h("span.muted", null, "unassigned"),
       count(committed),
       count(end),
       count(lag),
       h("div.meter", { "--share": `${(Number(lag) / most) * 100}%` }),
     ]),
-    "The group has neither offsets nor partitions.",
+    "The group has no committed offsets and no assigned partitions.",
   );
 }

@@ -1,4 +1,4 @@
-// The list of groups of all kinds.
+// The list of groups of all types.
 
 import { h } from "../core/dom.js";
 import { count, plural } from "../core/format.js";
@@ -16,7 +16,7 @@ export function stateBadge(state) {
 
 /** @param {Query} query */
 export function groupsView(query) {
-  const groups = /** @type {Live<Told & Paged<GroupRow>>} */ (live("groups", query, 2000));
+  const groups = /** @type {Live<Incomplete & Paged<GroupRow>>} */ (live("groups", query, 2000));
   return [
     heading(
       "Groups",
@@ -31,7 +31,7 @@ export function groupsView(query) {
 function rows(list, query) {
   const lags = new Map(/** @type {Live<ByName>} */ (live("groups/lags", query, 2000)).value);
   return table(
-    ["Group", "State", "Kind", "#Lag"],
+    ["Group", "State", "Type", "#Lag"],
     list.rows.map(({ id, state, type }) => [
       id,
       groupLink(id),
@@ -39,6 +39,6 @@ function rows(list, query) {
       type,
       count(lags.get(id)),
     ]),
-    query.filter ? "No group has that in its name." : "No consumer has joined a group yet.",
+    query.filter ? "No group matches the filter." : "No groups were found.",
   );
 }

@@ -1,4 +1,4 @@
-// One record, at an address that can be passed on.
+// The view of a single record. Its URL can be shared.
 
 import { h } from "../core/dom.js";
 import { bytes, count, moment } from "../core/format.js";
@@ -8,7 +8,7 @@ import { button } from "../parts/controls.js";
 import { attempt } from "../parts/dialog.js";
 import { card, facts, loaded, table } from "../parts/panels.js";
 import { content, formatFields, kindBadge } from "../parts/record-content.js";
-import { sendAgain } from "../parts/record-form.js";
+import { resendRecord } from "../parts/record-form.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
 /** @param {Query} query */
@@ -36,14 +36,14 @@ function details(record, query) {
   const headers = table(
     ["Name", "Value"],
     record.headers.map(([key, value], index) => [index, key, content(value)]),
-    "It has no headers.",
+    "The record has no headers.",
   );
   const maySend = mayChange() && record.kind !== "marker";
   const isCut = record.headerCount > record.headers.length;
   return [
     card(
       `Partition ${partition}, offset ${count(offset)}`,
-      [kindBadge(record), maySend && button("Send again", () => sendAgain(name, record))],
+      [kindBadge(record), maySend && button("Resend", () => resendRecord(name, record))],
       facts(
         ["Time", moment(record.timestamp)],
         ["Leader epoch", record.epoch],
@@ -62,6 +62,6 @@ function details(record, query) {
     ),
     record.kind !== "marker" && panel("key", "Key"),
     panel("value", "Value"),
-    card("Headers", isCut && `the first of ${count(record.headerCount)}`, headers),
+    card("Headers", isCut && `${record.headers.length} of ${count(record.headerCount)}`, headers),
   ];
 }

@@ -1,4 +1,5 @@
-// Reading a topic: from either end, an offset or a time; searching; following its end.
+// The record browser, which reads a topic from either end, an offset or a time. It can also search
+// the records and follow new ones.
 
 import { address, changed, encode } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -11,9 +12,9 @@ import { card, loaded, notice, table } from "../parts/panels.js";
 import { content, formatFields, kindBadge } from "../parts/record-content.js";
 import { topicFrame } from "../parts/topic-frame.js";
 
-const ORDERS = { "": "Newest first", oldest: "Oldest first", follow: "Follow the end" };
-const MOST_FOLLOWED = 200;
-const SEARCH_LEGS = 10;
+const ORDERS = { "": "Newest first", oldest: "Oldest first", follow: "Follow new records" };
+const MAX_FOLLOWED = 200;
+const SEARCH_REQUESTS = 10;
 
 /** @typedef {RecordPage & { skipped?: bigint }} Records */
 
@@ -27,27 +28,32 @@ export function recordsView(query) {
   return [topicFrame(query.name ?? ""), toolbar(query), loaded(records, (all) => list(all, query))];
 }
 
-/** One page. A search that has found nothing goes on by itself for a few legs.
- * @param {Query} query @param {AbortSignal} signal @returns {Promise<Records>} */
+/**
+ * Fetch one page. If a search finds nothing, continue it automatically for a few requests.
+ * @param {Query} query @param {AbortSignal} signal @returns {Promise<Records>}
+ */
 async function read(query, signal) {
   /** @type {RecordPage} */
   let page = await get("records", query, signal);
-  for (let leg = 1; leg < SEARCH_LEGS && page.next; leg++) {
+  for (let sent = 1; sent < SEARCH_REQUESTS && page.next; sent++) {
     if (page.records.length || page.missing.length) break;
     page = await get("records", { ...query, cursor: page.next }, signal);
   }
   return page;
 }
 
-/** Each call adds what is new. What a burst brings beyond one page is counted, not kept.
- * @param {Query} query @returns {(signal: AbortSignal) => Promise<Records>} */
+/**
+ * Return a function that adds newly arrived records on each call. If more than one page has
+ * arrived, the excess is only counted.
+ * @param {Query} query @returns {(signal: AbortSignal) => Promise<Records>}
+ */
 function follower(query) {
   /** @type {Records | undefined} */
   let last;
   return async (signal) => {
     /** @type {RecordPage} */
     const page = await get("records", { ...query, after: last?.ends }, signal);
-    const records = [...page.records, ...(last?.records ?? [])].slice(0, MOST_FOLLOWED);
+    const records = [...page.records, ...(last?.records ?? [])].slice(0, MAX_FOLLOWED);
     const skipped = last ? (last.skipped ?? 0n) + BigInt(page.left) : 0n;
     last = { ...page, records, skipped, next: null };
     return last;
@@ -98,15 +104,15 @@ function list(page, query) {
         h("div.brief", { class: record.kind }, value),
       ];
     }),
-    query.search ? "Nothing found so far." : "There are no records here.",
+    query.search ? "No matches found so far." : "There are no records in this range.",
   );
   const places = page.records.map(({ partition, offset }) => `${partition}:${offset}`).join();
   const save = () => attempt(download("records/export", { name, places }, `${name}.jsonl`));
-  const skipped = `${count(page.skipped)} offsets came too fast to show and were skipped.`;
+  const skipped = `${count(page.skipped)} offsets were skipped, because records arrived too fast.`;
   return [
     page.note && notice("info", page.note),
     Boolean(page.skipped) && notice("warn", skipped),
-    card("Records", places && button("Export these", save, { class: "quiet" }), rows),
+    card("Records", places && button("Export this page", save, { class: "quiet" }), rows),
     query.order !== "follow" && progress(page, query),
   ];
 }
@@ -114,12 +120,12 @@ function list(page, query) {
 /** @param {Records} page @param {Query} query */
 function progress({ next, passed, left }, { search, cursor }) {
   const total = BigInt(passed) + BigInt(left);
-  const words = `${search ? "Searched" : "Passed"} ${count(passed)} of ${count(total)} offsets`;
+  const words = `${search ? "Searched" : "Read"} ${count(passed)} of ${count(total)} offsets`;
   return h(
     "nav.pager",
     { "aria-label": "Pages" },
-    h("a.button", { href: cursor !== undefined && changed({ cursor: null }) }, "From the start"),
+    h("a.button", { href: cursor !== undefined && changed({ cursor: null }) }, "First page"),
     h("span.muted", null, words),
-    h("a.button", { href: next !== null && changed({ cursor: next }) }, "Go on from here"),
+    h("a.button", { href: next !== null && changed({ cursor: next }) }, "Next page"),
   );
 }

@@ -1,4 +1,4 @@
-// A topic's partitions as they move, and the groups that read them.
+// The live view of a topic's partitions and of the groups that consume the topic.
 
 import { h } from "../core/dom.js";
 import { bytes, count, plural, short } from "../core/format.js";
@@ -30,7 +30,7 @@ function partitions(name, topic) {
     ["Size, all replicas", bytes(sizes?.[0]?.[1])],
   );
   const written = topic.pages > 1 ? "Records written to these partitions" : "Records written";
-  const changes = timeline(topic.timeline, "No leader and no ISR has changed.");
+  const changes = timeline(topic.timeline, "No leader or ISR has changed yet.");
   return h(
     "div.columns.uneven",
     { key: "topic" },
@@ -57,7 +57,7 @@ function partitions(name, topic) {
 
 /** @param {Readers} readers */
 function groups(readers) {
-  if (!readers.total) return empty("No group has committed an offset here.");
+  if (!readers.total) return empty("No group has committed offsets for this topic.");
   const more = readers.total - readers.groups.length;
   const links = readers.groups.map(({ group }) => h("li", { key: group }, groupLink(group)));
   return h("ul.names", null, links, more > 0 && h("li.muted", null, `and ${count(more)} more`));

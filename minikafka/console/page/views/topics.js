@@ -1,4 +1,4 @@
-// The list of topics, and making one.
+// The list of topics, and the form for creating a topic.
 
 import { address, changed } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -31,7 +31,7 @@ export function topicsView(query) {
 function rows(list, query) {
   const sizes = new Map(/** @type {Live<ByName>} */ (live("topics/sizes", query, 3000)).value);
   return table(
-    ["Topic", "Condition", "#Partitions", "#Replicas", "#Size, all replicas"],
+    ["Topic", "Status", "#Partitions", "#Replicas", "#Size, all replicas"],
     list.rows.map((topic) => [
       topic.name,
       topicLink(topic.name),
@@ -40,7 +40,7 @@ function rows(list, query) {
       topic.replicas,
       bytes(sizes.get(topic.name)),
     ]),
-    query.filter ? "No topic has that in its name." : "This cluster has no topics yet.",
+    query.filter ? "No topic matches the filter." : "This cluster has no topics yet.",
   );
 }
 
@@ -58,8 +58,8 @@ function create() {
     body: () => [
       field("Name", h("input", { name: "name", required: true })),
       field("Partitions", h("input", { name: "partitions", ...number })),
-      field("Replicas", h("input", { name: "replicas", ...number })),
-      field("Configs", h("textarea", { name: "configs", rows: 2 }), "name=value, one on each line"),
+      field("Replication factor", h("input", { name: "replicas", ...number })),
+      field("Configs", h("textarea", { name: "configs", rows: 2 }), "One name=value per line"),
     ],
     action: "Create",
     submit: async (values) => {

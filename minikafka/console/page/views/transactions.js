@@ -1,4 +1,4 @@
-// Open transactions, and the partitions whose last stable offset they hold back.
+// The view of open transactions and of the partitions whose last stable offset they hold back.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -6,7 +6,7 @@ import { count, duration, plural } from "../core/format.js";
 import { live } from "../core/live.js";
 import { badge, card, heading, loaded, table, topicLink } from "../parts/panels.js";
 
-const MEANING = "A consumer with read_committed gets nothing from the last stable offset on.";
+const MEANING = "A consumer with read_committed cannot read past the last stable offset.";
 
 export function transactionsView() {
   /** @type {import("../core/live.js").Live<Transactions>} */
@@ -14,8 +14,8 @@ export function transactionsView() {
   return [
     heading("Transactions", MEANING),
     loaded(transactions, (value) => [
-      card("Held back", null, holds(value)),
-      card("Open", plural(value.total, "transaction"), open(value)),
+      card("Blocked partitions", null, holds(value)),
+      card("Open transactions", plural(value.total, "transaction"), open(value)),
     ]),
   ];
 }
@@ -23,20 +23,20 @@ export function transactionsView() {
 /** @param {Transactions} transactions */
 function holds(transactions) {
   return table(
-    ["Partition", "Held by", "#Last stable offset", "#High watermark", "#Offsets held"],
+    ["Partition", "Blocked by", "#Last stable offset", "#High watermark", "#Blocked offsets"],
     transactions.holds.map(({ topic, partition, lastStable, highWatermark, ...by }) => {
       const href = address("record", { name: topic, partition, offset: lastStable });
-      const stranger = by.producer && badge("warn", `producer ${by.producer}, not listed as open`);
+      const unlisted = by.producer && badge("warn", `producer ${by.producer}, not listed as open`);
       return [
         `${topic}-${partition}`,
         topicLink(topic, `${topic}-${partition}`),
-        by.transaction ?? stranger,
+        by.transaction ?? unlisted,
         h("a", { href }, count(lastStable)),
         count(highWatermark),
         count(BigInt(highWatermark) - BigInt(lastStable)),
       ];
     }),
-    "No partition is held back.",
+    "No partition is blocked.",
   );
 }
 

@@ -1,4 +1,4 @@
-// Breaking the cluster on purpose: freely, or in scenes that tell what happens.
+// The What if view, which injects failures into a test cluster in guided scenes or in free play.
 
 import { address } from "../core/address.js";
 import { h } from "../core/dom.js";
@@ -12,7 +12,7 @@ import { timeline } from "../parts/timeline.js";
 
 const FREE_PLAY = "free-play";
 const FAULTS = { stop: "Stop", kill: "Kill", pause: "Pause", cut: "Cut off" };
-const PURPOSE = "Break a real cluster, and see what Kafka does about it.";
+const PURPOSE = "Inject failures into a real cluster and see how Kafka responds.";
 
 /** @param {string} path @param {object} [body] */
 function act(path, body = {}) {
@@ -25,43 +25,40 @@ export function whatIfView({ name }) {
   const state = /** @type {import("../core/live.js").Live<WhatIf>} */ (live("what-if", {}, 400));
   return loaded(state, (value) => {
     const scene = value.scenes.find((each) => each.name === name);
-    if (!scene) return programme(value);
-    return value.playing?.name === scene.name ? play(value.playing) : foyer(scene, value);
+    if (!scene) return sceneList(value);
+    return value.playing?.name === scene.name ? play(value.playing) : introduction(scene, value);
   });
 }
 
 function unavailable() {
   const command = h("b", null, "minikafka up --faults --console");
-  return notice(
-    "info",
-    "This needs a cluster that is there to be broken. Start one with ",
-    command,
-  );
+  return notice("info", "This page needs a disposable test cluster. Start one with ", command);
 }
 
 /** @param {WhatIf} state */
-function programme({ scenes, playing }) {
+function sceneList({ scenes, playing }) {
   const entries = scenes.map(({ name, title, summary }, index) =>
     h(
       "a.scene",
       { href: address("what-if", { name }) },
-      h("small.muted", null, name === FREE_PLAY ? "On your own" : `Scene ${index + 1}`),
+      h("small.muted", null, name === FREE_PLAY ? "Unguided" : `Scene ${index + 1}`),
       h("h2", null, title),
       h("p.muted", null, summary),
-      playing?.name === name && badge("info", "playing"),
+      playing?.name === name && badge("info", "running"),
     ),
   );
   return [heading("What if", PURPOSE), h("div.scenes", { key: "scenes" }, entries)];
 }
 
 /** @param {SceneEntry} scene @param {WhatIf} state */
-function foyer({ name, title, summary, brokers, terms }, state) {
+function introduction({ name, title, summary, brokers, terms }, state) {
   const command = `minikafka up --faults --console --brokers ${brokers}`;
-  const begin = button("Begin", () => act("begin", { name }), { class: "primary" });
+  const begin = button("Start", () => act("begin", { name }), { class: "primary" });
   const obstacle =
-    (state.brokers < brokers && `This scene needs ${brokers} brokers: ${command}`) ||
+    (state.brokers < brokers &&
+      `This scene needs ${brokers} brokers. Start a cluster with: ${command}`) ||
     (!mayChange() && "This console is read-only.");
-  const promise = "It runs on real servers on your machine, and tidies up after itself.";
+  const promise = "The scene runs on real servers on your machine and cleans up afterwards.";
   return [
     heading(title, null, h("a.button", { href: address("what-if") }, "All scenes")),
     h(
@@ -70,7 +67,7 @@ function foyer({ name, title, summary, brokers, terms }, state) {
       h("p.lead", null, summary),
       h("p.muted", null, promise),
       obstacle ? notice("info", obstacle) : h("footer.row", null, begin),
-      glossary("The words in this scene's pictures", terms),
+      glossary("Terms used in this scene's diagram", terms),
     ),
   ];
 }
@@ -91,20 +88,25 @@ function play(playing) {
     await act("end");
     location.hash = address("what-if");
   };
-  const caption = badge("plain", step?.isStill ? "a still, not live" : "live");
+  const caption = badge("plain", step?.isStill ? "snapshot, not live" : "live");
   const happened = timeline(playing.timeline, "Nothing has changed yet.");
   const controls = (/** @type {number} */ node) =>
     playing.name === FREE_PLAY && faultButtons(node, playing);
-  const told = [story(playing, leave), card("What happened, and why", null, happened)];
+  const explanations = [story(playing, leave), card("What happened, and why", null, happened)];
   const seen = picture && [partitions(picture, caption), handovers(picture), clients(picture)];
-  // The style sheet hides each label of the picture until its term has been explained.
+  // The style sheet hides each label in the diagram until its term has been explained.
   const known = playing.known.map((term) => term.toLowerCase().replaceAll(" ", "-")).join(" ");
   return h(
     "div.stack.stage",
     { "data-known": known },
-    heading(playing.title, null, button("End and tidy up", leave)),
+    heading(playing.title, null, button("End the scene and clean up", leave)),
     picture && nodes(picture, controls),
-    h("div.columns.play", { key: "play" }, h("div.stack", null, told), h("div.stack", null, seen)),
+    h(
+      "div.columns.play",
+      { key: "play" },
+      h("div.stack", null, explanations),
+      h("div.stack", null, seen),
+    ),
   );
 }
 
@@ -114,7 +116,7 @@ function faultButtons(node, { picture }) {
     return h(
       "div.row",
       null,
-      button("Bring back", () => act("heal", { node })),
+      button("Restore", () => act("heal", { node })),
     );
   }
   const buttons = Object.entries(FAULTS).map(([fault, label]) =>
@@ -126,7 +128,7 @@ function faultButtons(node, { picture }) {
 /** @param {Playing} playing @param {() => unknown} leave */
 function story({ name, step, isBusy, failure, answer }, leave) {
   if (failure) return notice("bad", failure);
-  if (!step) return h("section.card.story", null, h("p.muted", null, "Setting the stage…"));
+  if (!step) return h("section.card.story", null, h("p.muted", null, "Preparing the scene…"));
   const go = () => isBusy || (step.next ? act("next", { after: step.number }) : leave());
   const state = { class: "primary", "aria-busy": String(isBusy) };
   const isGuided = name !== FREE_PLAY;
@@ -134,11 +136,11 @@ function story({ name, step, isBusy, failure, answer }, leave) {
     "section.card.story",
     { "aria-live": "polite" },
     isGuided && h("small.muted", null, `Step ${step.number}`),
-    glossary("New words", step.terms),
+    glossary("New terms", step.terms),
     h("h2", null, step.title),
     h("p.lead", null, step.text),
-    !step.next && h("p.muted", null, `Measured and explained in ${answer}`),
+    !step.next && h("p.muted", null, `For measurements and details, see ${answer}`),
     isGuided &&
-      h("footer.row", null, button(isBusy ? "Watch…" : (step.next ?? "Finish"), go, state)),
+      h("footer.row", null, button(isBusy ? "Running…" : (step.next ?? "Finish"), go, state)),
   );
 }
