@@ -56,10 +56,11 @@ complete -c minikafka -f -a '(__minikafka_offers)'
 _HELP: Final = """\
 usage: minikafka completion bash|zsh|fish
 
-Prints what makes Tab complete commands, actions and options. In the shell's start-up file:
+Print a script that enables tab completion of commands, actions and options.
+To load the script, add one of these lines to your shell's startup file:
 
   bash   eval "$(minikafka completion bash)"
-  zsh    source <(minikafka completion zsh)      after compinit
+  zsh    source <(minikafka completion zsh)      (after compinit)
   fish   minikafka completion fish | source
 """
 

@@ -25,29 +25,42 @@ if TYPE_CHECKING:
 USAGE_TEXT: Final = """\
 usage: minikafka <command> [arguments]
 
-  broker    run a broker (the same as minikafka-broker)
-  up        run a cluster of brokers on this machine
-  console   show a cluster in the browser, as it moves
-  produce   write records: lines, a format of your choice or JSON from stdin
-  consume   read records, in a format of your choice or as JSON
-  topics    list, describe, create, delete, alter; offsets, sizes, delete-records
-  partitions  reassign replicas, watch and cancel their moves; elect leaders
-  groups    list, describe, lag, delete; reset-offsets, export-offsets, delete-offsets
-  transactions  list, describe; find and abort those that hang
-  configs   list, describe, alter: of topics, brokers, groups, client metrics
-  cluster   health, describe, quorum, features, log-dirs, api-versions; retire, voters
-  doctor    find out what is wrong with a cluster or a node, and what to change
-  acls      list, add, remove
-  users     list, set, delete: the passwords for SCRAM
-  quotas    describe, alter: of users, client ids and addresses
-  monitoring  write a scrape configuration and alerts for Prometheus, a dashboard for Grafana
-  storage   format data directories, say what is in them, make ids
-  dump-log  print what is in log segments, indexes and snapshots
-  bench     answer questions about Kafka by experiment: list, run, report, profile
-  completion  let Tab complete these words in bash, zsh and fish
-  version   print the version
+Run a cluster:
+  broker        run a broker (the same as minikafka-broker)
+  up            run a cluster of brokers on this machine
 
-`minikafka <command> --help` tells more.
+Produce and consume:
+  produce       send records from stdin as lines, in a custom format or as JSON
+  consume       print records as lines, in a custom format or as JSON
+
+Administer a cluster:
+  topics        create, describe, alter and delete topics
+  partitions    reassign replicas and elect leaders
+  groups        describe groups, show their lag and reset their offsets
+  transactions  list transactions and abort hanging ones
+  configs       describe and alter the configs of topics, brokers and groups
+  cluster       check health, describe the quorum, retire brokers, change voters
+
+Control access:
+  acls          list, add and remove ACLs
+  users         manage SASL/SCRAM users and their passwords
+  quotas        describe and alter client quotas
+
+Monitor and troubleshoot:
+  console       serve a live view of a cluster for the web browser
+  doctor        diagnose a cluster or a node and suggest fixes
+  monitoring    write configuration files for Prometheus and Grafana
+  bench         run performance experiments and profile a broker
+
+Work with data directories:
+  storage       format, inspect and repair data directories
+  dump-log      print the contents of log segments, indexes and snapshots
+
+Other commands:
+  completion    print a tab completion script for bash, zsh or fish
+  version       print the version
+
+Run `minikafka <command> --help` for the options of a command.
 """
 
 _TOOLS: Final = (

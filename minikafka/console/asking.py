@@ -45,11 +45,11 @@ class Arguments:
         """Return a string argument, which may be empty."""
         value = self._given.get(name, default)
         if not isinstance(value, str):
-            raise Refusal(f"{name} is needed, as text.")
+            raise Refusal(f"The argument {name} is required and must be text.")
         try:
             value.encode()
         except UnicodeEncodeError:
-            raise Refusal(f"{name} is not valid Unicode.") from None
+            raise Refusal(f"The argument {name} is not valid Unicode.") from None
         return value
 
     def text_or_null(self, name: str) -> str | None:
@@ -70,7 +70,7 @@ class Arguments:
         """Return a string argument that must be one of `choices`."""
         value = self.text(name, default)
         if value not in choices:
-            raise Refusal(f"{name} is one of {', '.join(filter(None, choices))}.")
+            raise Refusal(f"The argument {name} must be one of {', '.join(filter(None, choices))}.")
         return value
 
     def pairs(self, name: str) -> list[tuple[str, str]]:
@@ -78,14 +78,14 @@ class Arguments:
         lines = [line.removesuffix("\r") for line in self.text(name, "").split("\n")]
         parts = [line.partition("=") for line in lines if line.strip()]
         if not all(equals for _, equals, _ in parts):
-            raise Refusal(f"Each line of {name} is name=value.")
+            raise Refusal(f"Each line of {name} must have the form name=value.")
         return [(key.strip(), value) for key, _, value in parts]
 
     def objects(self, name: str) -> list[Arguments]:
         """Return an argument that is a list of JSON objects."""
         value = self._given.get(name)
         if not isinstance(value, list):
-            raise Refusal(f"{name} is needed, as a list.")
+            raise Refusal(f"The argument {name} is required and must be a list.")
         return [Arguments(each) for each in value]
 
     def matches(self, text: str) -> bool:
@@ -106,7 +106,7 @@ class Arguments:
 def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) -> int:
     """Parse an integer between `least` and `most`. Raises Refusal if the text is invalid."""
     if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
-        raise Refusal(f"{name} must be a whole number from {least} to {most}.")
+        raise Refusal(f"The argument {name} must be an integer from {least} to {most}.")
     return int(text)
 
 

@@ -52,7 +52,7 @@ def check_host(headers: Mapping[str, str], token: str | None) -> None:
     except ValueError:
         host = ""
     if token is None and not is_loopback(host):
-        text = "Without a token the console answers only as localhost."
+        text = "A console without a token can only be opened as localhost."
         raise Refusal(text, HTTPStatus.FORBIDDEN)
 
 
@@ -62,10 +62,12 @@ def check_caller(headers: Mapping[str, str], token: str | None) -> None:
     site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
     is_own = origin is None or origin.partition("://")[2] == headers.get("Host")
     if site != "same-origin" and not (site == "none" and is_own):
-        raise Refusal("Requests of other sites are refused.", HTTPStatus.FORBIDDEN)
+        raise Refusal(
+            "The console does not accept requests from other sites.", HTTPStatus.FORBIDDEN
+        )
     shown = unquote_to_bytes(headers.get(TOKEN_HEADER, "").encode(errors="replace"))
     if token is not None and not compare_digest(shown, token.encode()):
-        text = "This console needs its token: open the address that it has printed at its start."
+        text = "This console requires a token. Open the URL that the console printed at startup."
         raise Refusal(text, HTTPStatus.UNAUTHORIZED)
 
 
@@ -77,4 +79,7 @@ def check_change(content_type: str, *, read_only: bool) -> None:
     if read_only:
         raise Refusal("This console is read-only.", HTTPStatus.FORBIDDEN)
     if content_type != "application/json":
-        raise Refusal("A change is sent as JSON.", HTTPStatus.UNSUPPORTED_MEDIA_TYPE)
+        raise Refusal(
+            "A request that makes a change must have a JSON body.",
+            HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
+        )

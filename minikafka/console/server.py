@@ -134,7 +134,7 @@ class Console:
             guards.check_change(request.content_type, read_only=self._options.read_only)
         handler = (self._changes if is_change else self._views).get(request.match_info["path"])
         if handler is None:
-            raise Refusal("There is no such request.", HTTPStatus.NOT_FOUND)
+            raise Refusal("There is no such API route.", HTTPStatus.NOT_FOUND)
         arguments = Arguments(await _body(request) if is_change else request.query)
         with self._visits.join() as visit:
             result = await handler(visit, arguments)
@@ -169,7 +169,7 @@ async def _body(request: web.Request) -> object:
     try:
         return json.loads(await request.read())
     except (ValueError, RecursionError):
-        raise Refusal("The body is not JSON.") from None
+        raise Refusal("The request body is not valid JSON.") from None
 
 
 async def _send_file(

@@ -49,7 +49,7 @@ async def examine_addresses(
     reached = reached_brokers(way)
     misled = [id_ for id_, at in way.advertised.items() if id_ not in reached and not at.obstacle]
     if not reached or misled:
-        return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client does not get that far.",))
+        return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client cannot reach the brokers.",))
     options["connect_timeout_ms"] = timeout_s * 1000
     try:
         async with Admin([str(each.address) for each in reached.values()], **options) as admin:
@@ -92,8 +92,8 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
 
 
 def _no_answer(error: ClientError) -> Report:
-    remedy = "`minikafka doctor -b HOST:PORT` follows a client's way to it."
-    return Report.of([Finding("no-answer", f"The cluster does not answer ({error}).", remedy)])
+    remedy = "Run `minikafka doctor -b HOST:PORT` to check each step of connecting to the cluster."
+    return Report.of([Finding("no-answer", f"The cluster does not respond ({error}).", remedy)])
 
 
 def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
@@ -102,9 +102,12 @@ def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
     for gap in gaps:
         reason = gap.reason
         if isinstance(gap.error, AuthorizationError):
-            reason = f"the client lacks the right ({gap.error.code.name})"
+            reason = f"the client is not authorized ({gap.error.code.name})"
         subjects.setdefault(reason, []).append(gap.subject)
     for reason, names in subjects.items():
         yield f"{some(names)}: {reason.removesuffix('.')}."
     if any(isinstance(gap.error, AuthorizationError) for gap in gaps):
-        yield "topics and groups that the client may not describe: brokers do not list them."
+        yield (
+            "topics and groups that the client is not authorized to describe: brokers do not "
+            "list them."
+        )

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from minikafka.wording import counted
+
 
 @dataclass(frozen=True)
 class Finding:
@@ -53,8 +55,11 @@ class Report:
     def summary(self) -> str:
         """A short summary of the report, based on its first finding."""
         if not self.findings:
-            return f"Nothing is wrong{' in what could be looked at' if self.unseen else ''}."
+            return (
+                "No problems were "
+                f"found{' in the checks that could be run' if self.unseen else ''}."
+            )
         first, *others = self.findings
         if not others:
             return first.problem
-        return f"{first.problem.removesuffix('.')} (and {len(others)} more)."
+        return f"{first.problem.removesuffix('.')} (and {counted(len(others), 'more problem')})."

@@ -32,7 +32,7 @@ from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.config import ClientConfig
 
-_UNSEEN_PROCESS: Final = "the node's open files: its process cannot be seen by this user from here."
+_UNSEEN_PROCESS: Final = "the node's open files: its process is not visible to this user."
 
 
 class NodeStart(NamedTuple):
@@ -79,10 +79,10 @@ async def examine_node(
         plainly = as_client(ClientConfig.of(str(door.address), {}).security, timeout_s)
         (visit,) = (await visit_all([door.address], plainly)).values()
         if taken := list(judge_own_port(host, visit)):
-            return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node does not run."])
+            return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node is not running."])
     bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
-        why = "name a broker with -b, and a client's settings for TLS and SASL with -F"
+        why = "specify a broker with -b, and the client's TLS and SASL settings with -F"
         return report + Report.of((), [*unseen, f"{UNSEEN_CLUSTER}: {why}."])
     report += Report.of((), unseen)
     return report + await examine_addresses(
@@ -91,14 +91,18 @@ async def examine_node(
 
 
 def _wrong_setting(file: str, error: Exception) -> Finding:
-    problem = f"A node does not start with {file}: {str(error).removesuffix('.')}."
-    return Finding("wrong-setting", problem, "docs/configuration.md has every setting.", (file,))
+    problem = f"A node cannot start with {file}: {str(error).removesuffix('.')}."
+    return Finding(
+        "wrong-setting", problem, "See docs/configuration.md for a list of all settings.", (file,)
+    )
 
 
 def _misspelt(loaded: Loaded) -> Iterator[Finding]:
     for key, meant in loaded.unknown:
-        remedy = "Remove it." if meant is None else f"Write {meant}, if that was meant."
-        problem = f"There is no setting {key}: it is ignored."
+        remedy = (
+            "Remove the setting." if meant is None else f"If you meant {meant}, correct the name."
+        )
+        problem = f"The setting {key} is unknown and is ignored."
         yield Finding("unknown-setting", problem, remedy, (key,), is_note=True)
 
 

@@ -100,8 +100,8 @@ class _Layout:
             free = [broker for broker in self._takers if broker not in replicas]
             if not free:
                 raise OperationError(
-                    f"{partition_name(place)} is to have {factor} replicas, "
-                    f"and only {len(replicas)} brokers can hold one"
+                    f"{partition_name(place)} needs {factor} replicas, but only {len(replicas)} "
+                    "brokers are available for it"
                 )
             chosen = min(free, key=lambda b: (self._neighbours(replicas, b), *self._load(b)))
             replicas.append(chosen)

@@ -141,7 +141,7 @@ def moves_to(
         move = Move(place, before, list(target))
         _require_registered(move.adding, registered)
         if obstacle := _obstacle(move, now.states[place], living):
-            survey.miss(partition_name(place), f"cannot be moved: {obstacle}")
+            survey.miss(partition_name(place), f"cannot be reassigned: {obstacle}")
         else:
             moves.append(move)
     return moves
@@ -151,13 +151,13 @@ def _require_registered(broker_ids: Iterable[int], registered: Collection[int]) 
     for broker_id in broker_ids:
         if broker_id not in registered:
             there = ", ".join(map(str, sorted(registered)))
-            raise OperationError(f"there is no broker {broker_id}; there are {there}")
+            raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
 
 
 def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str | None:
     """Return the reason why a reassignment cannot finish until a broker returns, or None."""
     if state.leader < 0:
-        return "it has no leader to copy from"
+        return "the partition has no leader to copy from"
     needed = move.adding or ([] if set(move.after) & set(living) else move.after)
     down = [broker for broker in needed if broker not in living]
     return f"broker {down[0]} is down" if down else None
@@ -226,7 +226,7 @@ async def await_moves(
             advanced_at = loop.time()
         elif loop.time() - advanced_at >= survey.timeout_s:
             for place, obstacle in obstacles.items():
-                survey.miss(partition_name(place), f"its move waits: {obstacle}")
+                survey.miss(partition_name(place), f"the reassignment is blocked: {obstacle}")
             return left
         await asyncio.sleep(pause_s)
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)

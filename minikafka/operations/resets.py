@@ -90,17 +90,19 @@ async def plan_reset(
     stored: Offsets = {}
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
-            raise OperationError(f"{group_id} is no share group")
+            raise OperationError(f"{group_id} is not a share group")
         is_share_group = group.protocol_type == SHARE
         stored = await survey.answer(partial(stored_offsets, survey.admin, group))
     if isinstance(target, ToOffsets):
         wanted = [p for p in (target.offsets if places is None else places) if p in target.offsets]
         if not wanted:
-            raise OperationError("there are no offsets to take")
+            raise OperationError("the source has no offsets for the selected partitions")
     else:
         wanted = await _still_there(survey, sorted(stored)) if places is None else list(places)
         if not wanted:
-            raise NoOffsetsError(f"{group_id} has no offsets: name topics")
+            raise NoOffsetsError(
+                f"the group {group_id} has no committed offsets; specify the topics to reset"
+            )
     if isinstance(target, ToTime):
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:
@@ -116,7 +118,9 @@ async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
     """
     group = await find_group(admin, plan.group_id)
     if group is not None and group.members:
-        raise OperationError(f"{plan.group_id} has members: offsets can be set when they have left")
+        raise OperationError(
+            f"the group {plan.group_id} has members; stop them before you reset its offsets"
+        )
     alter = admin.alter_share_group_offsets if plan.is_share_group else admin.alter_group_offsets
     if plan.changes:
         await alter(plan.group_id, {change.place: change.after for change in plan.changes})
@@ -138,7 +142,7 @@ def _aim(
     if isinstance(target, ToCurrent):
         return stored
     if stored is None:
-        raise OperationError(f"{partition_name(place)}: no stored offset to shift")
+        raise OperationError(f"{partition_name(place)} has no committed offset to shift")
     return stored + target.distance
 
 

@@ -23,15 +23,15 @@ def plan_retirement(
     held = [place for place in now.states if broker_id in now.settled(place)]
     if len(staying) == len(now.brokers) and not held:
         there = ", ".join(map(str, staying))
-        raise OperationError(f"there is no broker {broker_id}; there are {there}")
+        raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
     if not staying:
-        raise OperationError(f"broker {broker_id} is the only one")
+        raise OperationError(f"broker {broker_id} cannot be retired, because it is the only broker")
     factors = {place: len(now.settled(place)) for place in held}
     for place, factor in factors.items():
         if factor > len(staying) and not allow_fewer_replicas:
             raise OperationError(
-                f"{partition_name(place)} has {factor} replicas, and {len(staying)} brokers would "
-                "be left: add a broker, or give --allow-fewer-replicas"
+                f"{partition_name(place)} has {factor} replicas, but only {len(staying)} brokers "
+                "would remain; add a broker, or use --allow-fewer-replicas"
             )
     factors = {place: min(factor, len(staying)) for place, factor in factors.items()}
     return plan_moves(survey, now, factors, staying, balance=False)
@@ -52,7 +52,9 @@ async def finish_retirement(survey: Survey, broker_id: int) -> bool:
 
     if not await survey.until(is_empty):
         names = ", ".join(map(partition_name, held[:5])) + (", …" if len(held) > 5 else "")
-        raise OperationError(f"broker {broker_id} stays: it still holds {names}")
+        raise OperationError(
+            f"broker {broker_id} cannot be unregistered, because it still holds replicas of {names}"
+        )
     for broker in await list_brokers(survey):
         if broker.node_id == broker_id:
             if not broker.is_fenced:

@@ -131,7 +131,7 @@ class Survey:
             watching = scope.spawn(self._until_absent(of, self._roll_call.timeout_s), "roll call")
             await asyncio.wait((asking, watching), return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():
-                raise Timeout(f"no answer in time: {watching.result()}")
+                raise Timeout(f"no response in time: {watching.result()}")
             return asking.result()
         finally:
             await scope.close()
@@ -151,8 +151,8 @@ class Survey:
         if absent is None:
             return None
         if of == CONTROLLER:
-            return "the controller is silent"
-        for broker_ids, state in ((absent.silent, "silent"), (absent.fenced, "down")):
+            return "the controller is not responding"
+        for broker_ids, state in ((absent.silent, "not responding"), (absent.fenced, "down")):
             if missing := [each for each in sorted(broker_ids) if of in (None, each)]:
                 return f"broker {missing[0]} is {state}"
         return None
@@ -200,7 +200,7 @@ class Survey:
 
         await asyncio.gather(*(work() for _ in wanted[:_AT_ONCE]))
         for item in waiting:
-            self.miss(subject_of(item), "not asked, after too many others had no answer")
+            self.miss(subject_of(item), "skipped because too many other requests timed out")
         return {item: found[item] for item in wanted if item in found}
 
     async def each_broker(
@@ -213,7 +213,7 @@ class Survey:
         asked = []
         for broker_id in broker_ids:
             if broker_id in self.silent_brokers:
-                self.miss(f"broker {broker_id}", "does not answer")
+                self.miss(f"broker {broker_id}", "is not responding")
             else:
                 asked.append(broker_id)
         return await self.each(asked, "broker {}".format, call, lambda broker_id: broker_id)

@@ -84,7 +84,14 @@ async def remove_throttles(
         kept = await _read_all(survey, None) | kept
     if left := sorted(topic for topic, lists in kept.items() if any(lists.values())):
         is_told = was_throttled and not moving
-        return [f"The brokers keep their rate: {left[0]} is still throttled."] if is_told else []
+        return (
+            [
+                f"The brokers' throttle rates were not removed, because the topic {left[0]} is "
+                "still throttled."
+            ]
+            if is_told
+            else []
+        )
     return await _remove_rates(survey, are_set=was_throttled)
 
 
@@ -107,7 +114,8 @@ async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
     brokers = await list_brokers(survey)
     await survey.each_broker([each.node_id for each in brokers if not each.is_fenced], free)
     return [
-        f"Broker {each.node_id} is down: if it has a rate, remove the throttles again later."
+        f"Broker {each.node_id} is down, so its throttle rate could not be removed. Run "
+        "`minikafka partitions moves --wait` after the broker has restarted."
         for each in brokers
         if each.is_fenced and are_set
     ]

@@ -72,7 +72,9 @@ async def leaders_of(survey: Survey, places: Iterable[TopicPartition]) -> dict[T
         elif state.leader < 0:
             survey.miss(partition_name(place), "no leader")
         elif state.leader in survey.silent_brokers:
-            survey.miss(partition_name(place), f"its leader {state.leader} does not answer")
+            survey.miss(
+                partition_name(place), f"its leader, broker {state.leader}, is not responding"
+            )
         else:
             leaders[place] = state.leader
     return leaders

@@ -104,5 +104,8 @@ async def find_hanging(
     if not look.gaps:
         return unknown
     for place, _ in unknown:
-        survey.miss(partition_name(place), f"an open transaction is in doubt ({look.gaps[0]})")
+        survey.miss(
+            partition_name(place),
+            f"cannot determine whether an open transaction is hanging ({look.gaps[0]})",
+        )
     return []

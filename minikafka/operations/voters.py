@@ -27,7 +27,7 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
     quorum = await _dynamic_quorum(survey)
     if _newest(quorum.voters, node_id) is not None:
         raise OperationError(
-            f"node {node_id} is a voter already; if it has a new disk, remove it first"
+            f"node {node_id} is already a voter; if its disk was replaced, remove the voter first"
         )
 
     async def is_following() -> bool:
@@ -39,8 +39,8 @@ async def add_voter(survey: Survey, node_id: int, listeners: Mapping[str, tuple[
     observer = _newest(quorum.observers, node_id)
     if observer is None:
         raise OperationError(
-            f"node {node_id} does not follow the quorum: start it as a controller, with the "
-            "cluster's id and controller.quorum.bootstrap.servers"
+            f"node {node_id} is not replicating the metadata log; start it as a controller with "
+            "the cluster's id and controller.quorum.bootstrap.servers"
         )
     await survey.admin.add_raft_voter(
         node_id, observer.directory_id, listeners, timeout_ms=3000 * survey.timeout_s
@@ -59,9 +59,9 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
     voter = _newest(quorum.voters, node_id)
     staying = sorted(each.replica_id for each in quorum.voters if each.replica_id != node_id)
     if voter is None:
-        raise OperationError(f"node {node_id} is no voter; voters are {_listed(staying)}")
+        raise OperationError(f"node {node_id} is not a voter; the voters are {_listed(staying)}")
     if not staying:
-        raise OperationError(f"node {node_id} is the only voter")
+        raise OperationError(f"node {node_id} cannot be removed, because it is the only voter")
     behind: list[int] = []
 
     async def has_majority() -> bool:
@@ -76,8 +76,8 @@ async def plan_voter_removal(survey: Survey, node_id: int) -> tuple[QuorumReplic
 
     if not await survey.until(has_majority):
         raise OperationError(
-            f"voters {_listed(staying)} would have no majority while {_listed(behind)} "
-            "is down or behind"
+            f"the remaining voters ({_listed(staying)}) would have no majority, because these "
+            f"voters are down or lagging: {_listed(behind)}"
         )
     return voter, staying
 

@@ -254,7 +254,7 @@ def test_the_cluster(tools: Tools, shared_broker: RunningBroker) -> None:
 def test_nobody_answers(tools: Tools) -> None:
     quick = ("-b", "127.0.0.1:1", "-X", "socket.connection.setup.timeout.ms=300")
     done = tools.run("topics", "list", *quick, code=1)
-    assert done.stderr.startswith(b"minikafka topics: no broker answers at 127.0.0.1:1 (")
+    assert done.stderr.startswith(b"minikafka topics: could not reach a broker at 127.0.0.1:1 (")
     assert done.stderr.count(b"\n") == 1
 
 

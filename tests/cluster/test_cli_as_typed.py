@@ -96,5 +96,5 @@ def test_without_an_offset_nothing_is_shifted(me: Commands) -> None:
     me.run("topics", "create", "typed-shift", "-p", 1)
     me.run("produce", "typed-shift", stdin=b"a\n")
     reset = ("groups", "reset-offsets", "typed-shifting", "--topic", "typed-shift")
-    assert "no stored offset" in me.run(*reset, "--shift-by", 0, "--execute", code=1).err
+    assert "no committed offset" in me.run(*reset, "--shift-by", 0, "--execute", code=1).err
     assert me.json(*reset, "--to-current")["offsets"][0]["after"] == 1

@@ -58,7 +58,7 @@ def test_a_person_is_asked_before_a_topic_is_emptied(
     with_topic(shared_broker, "people-empty", [b"a", b"b"])
     code, shown = on_a_terminal(b"n\n", "topics", "delete-records", "people-empty")
     assert code == 1
-    assert "every record in partition 0 of people-empty, about 2. Go on?" in shown
+    assert "2 records, which is every record in partition 0 of people-empty. Continue?" in shown
     assert main(["topics", "offsets", "people-empty", "-t", "earliest", "--json"]) == 0
     assert '"offset": 0' in capfd.readouterr().out
     assert main(["topics", "delete-records", "people-empty", "--json"]) == 0, "scripts go on"
@@ -100,7 +100,9 @@ def test_deleting_goes_on_after_a_name_that_is_not_there(
 )
 def test_a_broker_that_is_not_there(words: list[str], capfd: pytest.CaptureFixture[str]) -> None:
     assert main(words) == 1
-    assert capfd.readouterr().err == f"minikafka {words[0]}: there is no broker 9; there are 0\n"
+    assert (
+        capfd.readouterr().err == f"minikafka {words[0]}: there is no broker 9; the brokers are 0\n"
+    )
 
 
 def test_words_of_other_tools(
@@ -115,7 +117,7 @@ def test_words_of_other_tools(
 
 
 def test_consuming_says_that_a_topic_is_new(capfd: pytest.CaptureFixture[str]) -> None:
-    for told in ("minikafka consume: there is no topic people-typo; ", ""):
+    for told in ("minikafka consume: the topic people-typo does not exist; ", ""):
         assert main(["consume", "people-typo", "-e"]) == 0
         printed, complaint = capfd.readouterr()
         assert printed == ""

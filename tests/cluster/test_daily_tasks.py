@@ -114,7 +114,10 @@ def change_a_setting(me: Operator) -> None:
 
 def delete_topics(me: Operator) -> None:
     refused = me.answering("n", "topics", "delete", "--regex", "tmp.*")
-    assert (refused.code, "2 topics and all records: tmp-b, tmp.a." in refused.err) == (1, True)
+    assert (refused.code, "2 topics, including all records: tmp-b, tmp.a." in refused.err) == (
+        1,
+        True,
+    )
     assert me.json("topics", "delete", "--regex", "tmp.*") == ["tmp-b", "tmp.a"]
     me.soon(lambda names: names == ["my-tmp.c"], "topics", "list", "--regex", ".*tmp.*")
 
@@ -259,7 +262,7 @@ def move_replicas_and_change_their_number(me: Operator) -> None:
     assert not [key for key in me.configs("broker", 1) if "throttled" in key], "its topic is gone"
 
     shown = me.answering("", *from_file, "--execute", "--throttle", "1G").err
-    assert "\r2 of 2 partitions moved, 0 B to go" in shown
+    assert "\r2 of 2 partitions moved, 0 B remaining" in shown
     assert sorted(me.replicas("bulk")) == [[1], [2], [3]]
     for resource in (("topic", "bulk"), ("broker", 1), ("broker", 2), ("broker", 3)):
         assert not [key for key in me.configs(*resource) if "throttled" in key]
@@ -413,7 +416,10 @@ def an_unclean_election(me: Operator) -> None:
     hasty = Commands(me.bootstrap, ("-X", "default.api.timeout.ms=500"))
     me.cluster.until(
         "the end of waiting",
-        lambda: "risky-0: its move waits" in hasty.run("partitions", "moves", "--wait", code=1).err,
+        lambda: (
+            "risky-0: the reassignment is blocked"
+            in hasty.run("partitions", "moves", "--wait", code=1).err
+        ),
     )
     assert me.answering("n", "partitions", "elect", "--unclean").code == 1
     elected = me.json("partitions", "elect", "risky", "--unclean")

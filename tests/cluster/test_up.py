@@ -111,7 +111,7 @@ def test_a_killed_broker_comes_back_and_the_data_stays(
 
     victim = up.pids()[-1]
     os.kill(victim, signal.SIGKILL)
-    up.wait_for_line(rf"broker \d+ \(pid {victim}\) was killed by SIGKILL; starts again")
+    up.wait_for_line(rf"broker \d+ \(pid {victim}\) was killed by SIGKILL; restarting")
     up.wait_for_line(r"broker \d+ is back")
     up.wait(lambda: in_sync(first, "kept") == everybody)
     assert up.end() == 0

@@ -85,7 +85,7 @@ def key_values(words: Iterable[str], option: str) -> dict[str, str]:
     for word in words:
         key, equals, value = word.partition("=")
         if not equals or not key:
-            raise UsageError(f"{option} wants key=value, not {word!r}")
+            raise UsageError(f"{option} expects key=value, not {word!r}")
         found[key] = value
     return found
 
@@ -94,5 +94,7 @@ async def require_broker(survey: Survey, broker_id: int) -> Broker:
     """Return the broker with the given id. Raises ToolError if there is no such broker."""
     brokers = {broker.node_id: broker for broker in await list_brokers(survey)}
     if broker_id not in brokers:
-        raise ToolError(f"there is no broker {broker_id}; there are {', '.join(map(str, brokers))}")
+        raise ToolError(
+            f"there is no broker {broker_id}; the brokers are {', '.join(map(str, brokers))}"
+        )
     return brokers[broker_id]

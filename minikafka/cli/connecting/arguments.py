@@ -26,7 +26,8 @@ def add_connection(parser: ArgumentParser) -> None:
         "--bootstrap-server",
         default=DefaultBootstrap(default),
         metavar="HOST:PORT",
-        help=f"broker(s), comma-separated (now: {default}; ${BOOTSTRAP_VARIABLE})",
+        help=f"comma-separated broker addresses (default: {default}; set ${BOOTSTRAP_VARIABLE} to "
+        "change the default)",
     )
     add_client_settings(parser)
 
@@ -40,13 +41,13 @@ def add_client_settings(parser: ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="KEY=VALUE",
-        help="a setting of Kafka's clients, such as request.timeout.ms=5000; may be repeated",
+        help="a Kafka client setting, such as request.timeout.ms=5000; may be repeated",
     )
     parser.add_argument(
         "-F",
         "--command-config",
         metavar="FILE",
-        help="a client properties file, such as one with the settings for TLS and SASL",
+        help="a client properties file, for example with TLS and SASL settings",
     )
 
 
@@ -62,10 +63,10 @@ def add_regex(parser: ArgumentParser, *letters: str) -> None:
         *letters,
         "--regex",
         action="store_true",
-        help="the names are patterns (RE2) for whole names",
+        help="treat the names as RE2 patterns that must match a whole name",
     )
 
 
 def add_yes(parser: ArgumentParser) -> None:
     """Add the `--yes` option, which skips the confirmation prompt of a destructive command."""
-    parser.add_argument("-y", "--yes", action="store_true", help="do not ask")
+    parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")

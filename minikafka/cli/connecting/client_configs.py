@@ -71,14 +71,14 @@ def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
     for word in words:
         key, equals, value = word.partition("=")
         if not equals:
-            raise UsageError(f"-X wants key=value, not {word!r}")
+            raise UsageError(f"-X expects key=value, not {word!r}")
         if is_security_key(key):
             security[key] = value
             continue
         if key not in table:
             close = get_close_matches(key, table, 1)
-            hint = f"; {close[0]}, perhaps?" if close else ""
-            raise UsageError(f"-X {key}: this tool has no such setting{hint}")
+            hint = f"; did you mean {close[0]}?" if close else ""
+            raise UsageError(f"-X {key}: this command does not support this setting{hint}")
         name, parse = table[key]
         try:
             found[name] = parse(value)
@@ -90,7 +90,7 @@ def client_arguments(words: Iterable[str], table: _Table) -> Arguments:
 def _one_of(values: Mapping[str, Any]) -> _Parse:
     def parse(text: str) -> Any:
         if text not in values:
-            raise ValueError(f"one of {', '.join(values)}")
+            raise ValueError(f"expected one of {', '.join(values)}")
         return values[text]
 
     return parse

@@ -6,6 +6,7 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from minikafka.cli.exits import UsageError
+from minikafka.wording import with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.translation import translate
 from minikafka_client.security.settings import SecurityOptions
@@ -30,12 +31,14 @@ def security_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
     try:
         return arguments | translate("command", SECURITY_ARGUMENTS, ours)
     except ConfigError as error:
-        raise UsageError(str(error)) from None
+        raise UsageError(with_setting_names(str(error))) from None
 
 
 def _token_file(url: str) -> TokenProvider:
     if not url.startswith("file:"):
-        raise UsageError(f"{_TOKEN_URL}: write the token to a file and name it as file:///PATH")
+        raise UsageError(
+            f"{_TOKEN_URL} must be a file:///PATH URL; write the token to a file first"
+        )
     path = Path(unquote(urlsplit(url).path))
 
     async def read() -> str:

@@ -68,7 +68,7 @@ async def places_named(
         if isinstance(topic := topics[name], BrokerError):
             raise topic
         if colon and not all(number.isdecimal() for number in numbers.split(",")):
-            raise UsageError(f"--topic {word}: TOPIC or TOPIC:1,2")
+            raise UsageError(f"invalid partition list in {word}: expected TOPIC or TOPIC:1,2")
         for partition in map(int, numbers.split(",")) if colon else topic.partitions:
             if partition not in topic.partitions:
                 raise UsageError(f"{name} has no partition {partition}")
@@ -78,5 +78,7 @@ async def places_named(
 
 def _some(found: list[str], kind: str, patterns: Sequence[str]) -> list[str]:
     if patterns and not found:
-        raise ToolError(f"no {kind} matches {' or '.join(patterns)} as a whole")
+        raise ToolError(
+            f"no {kind} matches {' or '.join(patterns)} (a pattern must match the whole name)"
+        )
     return found

@@ -17,6 +17,7 @@ from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.printable import printable
+from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _SOON_OVER_S = 1.0
@@ -65,7 +66,8 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
     try:
         await client.start()
     except (NotConnected, Timeout) as error:
-        raise ToolError(f"no broker answers at {bootstrap} ({error})") from error
+        reason = with_setting_names(str(error))
+        raise ToolError(f"could not reach a broker at {bootstrap} ({reason})") from error
     try:
         yield client
     finally:
@@ -86,14 +88,14 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
     try:
         return asyncio.run(_until_signalled(work))
     except ConfigError as error:
-        raise UsageError(str(error)) from error
+        raise UsageError(with_setting_names(str(error))) from error
     except (ClientError, MissingExtraError) as error:
-        raise ToolError(str(error)) from error
+        raise ToolError(with_setting_names(str(error))) from error
 
 
 async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
     task = asyncio.current_task()
-    assert task is not None, "run as a task"
+    assert task is not None, "this coroutine must run in a task"
     received: list[int] = []
 
     def stop(number: int) -> None:

@@ -25,10 +25,10 @@ def unescape(text: str) -> bytes:
         if escape == "x":
             digits = next(rest, "") + next(rest, "")
             if len(digits) < 2 or not set(digits) <= set(hexdigits):
-                raise UsageError(rf"\x{digits} is no byte: two hexadecimal digits")
+                raise UsageError(f"invalid escape \\x{digits}: expected two hexadecimal digits")
             out.append(int(digits, 16))
         elif escape in _LETTERS:
             out += _LETTERS[escape]
         else:
-            raise UsageError(rf"no escape is \{escape}")
+            raise UsageError(f"unknown escape \\{escape}")
     return bytes(out)

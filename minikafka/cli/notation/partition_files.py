@@ -82,7 +82,9 @@ def _read(
                 raise ValueError("the topic is missing")
             place, value = TopicPartition(topic.strip(), _whole("partition", partition)), parse(raw)
             if found.setdefault(place, value) != value:
-                raise ValueError(f"{topic}-{partition} stands here twice, with {found[place]} too")
+                raise ValueError(
+                    f"{topic}-{partition} is listed twice; the earlier entry has {found[place]}"
+                )
         except ValueError as error:
             raise ToolError(f"{path}: {where}: {error}") from None
     return found
@@ -92,11 +94,18 @@ def _json_entries(text: str, name: str) -> Iterator[_Entry]:
     document = json.loads(text)
     listed = document.get("partitions") if isinstance(document, dict) else None
     if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
-        raise ValueError(f'is not {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}')
+        raise ValueError(
+            f'expected {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}'
+        )
     if str(document.get("version", 1)) != "1":
-        raise ValueError(f"has version {document['version']}, not 1")
+        raise ValueError(
+            f"the file has version {document['version']}, but only version 1 is supported"
+        )
     if any(path != "any" for each in listed for path in _listed(each.get("log_dirs"))):
-        sys.stderr.write("minikafka: log_dirs are ignored: each broker chooses its directory\n")
+        sys.stderr.write(
+            "minikafka: log_dirs is ignored, because each broker chooses the directory for a "
+            "replica\n"
+        )
     for number, each in enumerate(listed, 1):
         yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
 
@@ -109,7 +118,7 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     for delimiter in ",;\t ":
         rows = _rows(text, delimiter)
         if not rows:
-            raise ValueError("is empty")
+            raise ValueError("the file is empty")
         if len(rows[0][1]) >= 3:
             break
     titles = _COLUMNS[-4 if len(rows[0][1]) == 4 else -3 :]
@@ -118,14 +127,17 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     entries, groups = [], set()
     for number, cells in rows:
         if not len(titles) >= len(cells) > max(map(titles.index, _COLUMNS[1:])):
-            raise ValueError(f"line {number} is not {','.join(titles)}")
+            raise ValueError(f"line {number} does not have the columns {','.join(titles)}")
         row = dict(zip(titles, cells, strict=False))
         groups.add(owner := row.get("group", group))
         if owner == group:
             entries.append((f"line {number}", row["topic"], row["partition"], row["offset"]))
     if groups and not entries:
         others = some_of(sorted(map(str, groups)), 5)
-        raise ValueError(f"has offsets of {others} only; without the group's column it fits any")
+        raise ValueError(
+            f"the file only has offsets of {others}; remove the group column to use it for any "
+            "group"
+        )
     return entries
 
 
@@ -148,7 +160,7 @@ def _whole(name: str, value: Any, at_least: int = 0) -> int:
     Values that a spreadsheet reformatted, like `1.23E+11`, raise ValueError.
     """
     if not re.fullmatch(r"-?[0-9]{1,18}", str(value)) or int(value) < at_least:
-        raise ValueError(f"the {name} is {value!r}, not a whole number from {at_least} on")
+        raise ValueError(f"the {name} must be an integer of at least {at_least}, not {value!r}")
     return int(value)
 
 
@@ -157,5 +169,5 @@ def _replicas(value: Any) -> list[int]:
         raise ValueError("replicas must be a list of broker ids")
     replicas = [_whole("broker", each) for each in value]
     if len(set(replicas)) < len(replicas):
-        raise ValueError(f"replicas {replicas} name a broker twice")
+        raise ValueError(f"the replica list {replicas} contains a broker twice")
     return replicas

@@ -53,25 +53,26 @@ def compile_input(text: str) -> tuple[Callable[[bytes], Line], bytes]:
     """
     parts = _parts(text)
     if not parts or not isinstance(parts[-1], bytes):
-        raise UsageError(r"a format to read by ends with a delimiter, such as \n")
+        raise UsageError("an input format must end with a delimiter, such as \\n")
     tokens = [part for part in parts if isinstance(part, str)]
     for token in tokens:
         if token not in _READABLE:
             raise UsageError(
-                f"%{token} cannot be read, only {' '.join('%' + t for t in _READABLE)}"
+                f"%{token} is not allowed in an input format; use "
+                f"{' '.join('%' + t for t in _READABLE)}"
             )
     if len(set(tokens)) < len(tokens):
-        raise UsageError("each token can be read once only")
+        raise UsageError("each token may appear only once in an input format")
     for first, second in pairwise(parts):
         if isinstance(first, str) and isinstance(second, str):
-            raise UsageError(f"%{first}%{second}: something must part them")
+            raise UsageError(f"%{first} and %{second} must be separated by a delimiter")
     patterns = [re.escape(p) if isinstance(p, bytes) else _READABLE[p] for p in parts[:-1]]
     pattern = re.compile(b"".join(patterns), re.DOTALL)
 
     def read(data: bytes) -> Line:
         found = pattern.fullmatch(data)
         if found is None:
-            raise ValueError(f"does not look like {text!r}")
+            raise ValueError(f"the input does not match the format {text!r}")
         return _line(found.groupdict())
 
     return read, parts[-1]
@@ -112,7 +113,7 @@ def _parts(text: str) -> list[bytes | str]:
             literal += b"%"
             continue
         if letter not in _VALUES:
-            raise UsageError(f"no token is %{letter}")
+            raise UsageError(f"unknown format token %{letter}")
         if literal:
             found.append(literal)
         found.append(letter)

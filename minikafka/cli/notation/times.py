@@ -33,7 +33,7 @@ def date_ms(text: str, option: str) -> int:
     try:
         time = datetime.fromisoformat(text)
     except ValueError:
-        forms = "a date such as 2026-01-31T12:00, or a time ago such as -2h"
+        forms = "a date such as 2026-01-31T12:00 or a relative time such as -2h"
         raise UsageError(f"{option}: {text!r} is not {forms}") from None
     if time.tzinfo is None:
         time = time.replace(tzinfo=UTC)

@@ -21,7 +21,7 @@ async def confirm(what_happens: str, *, yes: bool) -> None:
     Raises ToolError if the user declines.
     """
     tell(what_happens)
-    if not yes and is_somebody_there() and not await is_agreed("Go on?"):
+    if not yes and is_somebody_there() and not await is_agreed("Continue?"):
         raise ToolError("nothing was changed")
 
 

@@ -17,7 +17,7 @@ async def until_reader_goes(fd: int) -> AsyncIterator[None]:
         return
     loop = asyncio.get_running_loop()
     task = asyncio.current_task()
-    assert task is not None, "run as a task"
+    assert task is not None, "this context manager must be used in a task"
     has_gone = False
 
     def gone() -> None:

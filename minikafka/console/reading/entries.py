@@ -86,5 +86,8 @@ async def read_entry(admin: Admin, place: TopicPartition, offset: int) -> Entry:
         for entry in entries_of(place, batch):
             if entry.record.offset == offset:
                 return entry
-    text = f"There is no record at offset {offset}: it is not written yet, deleted or compacted."
+    text = (
+        f"There is no record at offset {offset}. It has not been written yet, or it was deleted "
+        "or compacted away."
+    )
     raise Refusal(text, HTTPStatus.NOT_FOUND)

@@ -91,7 +91,7 @@ class Presenter:
                     return _shown(
                         indented(text, self._characters), name, size_bytes, self._characters
                     )
-                note = "It has no schema id." if wanted else ""
+                note = "The data has no schema id." if wanted else ""
         shown = show(data, wanted, self._characters, size_bytes)
         return shown and shown | {"note": note or shown["note"]}
 
@@ -107,19 +107,19 @@ def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) 
     if layout := _NUMBERS.get(wanted):
         if size_bytes == struct.calcsize(layout):
             return _shown(str(struct.unpack(layout, data)[0]), wanted, size_bytes, characters)
-        note = f"Not {wanted}: it has {size_bytes} bytes."
+        note = f"The data is not a valid {wanted}, because it has {size_bytes} bytes."
     elif wanted != "hex":
         is_whole = size_bytes == len(data)
         try:
             text = getincrementaldecoder("utf-8")().decode(data, final=is_whole)
         except UnicodeDecodeError:
-            note = "It is not UTF-8." if wanted else ""
+            note = "The data is not valid UTF-8." if wanted else ""
         else:
             may_be_json = wanted == "json" or (not wanted and text.lstrip().startswith(("{", "[")))
             if may_be_json and is_whole and _is_json(text):
                 return _shown(indented(text, characters), "JSON", size_bytes, characters)
             if wanted or not _BINARY.search(text):
-                note = "It is not JSON." if wanted == "json" and is_whole else ""
+                note = "The data is not valid JSON." if wanted == "json" and is_whole else ""
                 return _shown(text, "text", size_bytes, characters, note)
     return _shown(data[:characters].hex(" "), "hex", size_bytes, characters, note)
 

@@ -49,7 +49,9 @@ class RegistryReader:
             raise ValueError(failure) from error
         # As in the SDK, a decoder may raise any exception.
         except Exception as error:  # noqa: BLE001
-            raise ValueError(f"Not decoded with schema {schema_id}: {error}") from None
+            raise ValueError(
+                f"The data could not be decoded with schema {schema_id}: {error}"
+            ) from None
         return f"{kind.capitalize()}, schema {schema_id}", text
 
     async def _avro_text(self, data: bytes, context: SerializationContext) -> str:

@@ -65,6 +65,10 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
         rows = await visit.readings.get(Question(kind, ask, lambda found: 2 + len(found) / 500))
     except BrokerError as error:
         is_open = error.code is ErrorCode.SECURITY_DISABLED
-        refusal = "No authorizer is set: everybody may do everything." if is_open else str(error)
+        refusal = (
+            "No authorizer is configured, so every client may perform every operation."
+            if is_open
+            else str(error)
+        )
     shown, place = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
     return {"rows": list(shown), **place, "refusal": refusal}

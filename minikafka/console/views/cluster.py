@@ -39,7 +39,7 @@ async def overview(visit: Visit, _: Arguments) -> Json:
         "underReplicated": sum(map(is_under_replicated, topology.partitions.values())),
         "offline": topology.leader_counts[-1],
         "timeline": visit.history.timeline.shown(),
-        "missing": [] if error is None else [f"The quorum is not known: {why}"],
+        "missing": [] if error is None else [f"The quorum could not be described: {why}"],
     }
 
 

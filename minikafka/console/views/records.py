@@ -38,7 +38,7 @@ async def page(visit: Visit, arguments: Arguments) -> Json:
     ends = await leaders_marks(survey, topology, places, LogMark.HIGH_WATERMARK)
     stretches = {p: Stretch(p, starts[p], ends[p]) for p in places if p in starts and p in ends}
     if unreachable := [partition_name(place) for place in places if place not in stretches]:
-        survey.miss(some_of(unreachable), "left out, as no leader answers")
+        survey.miss(some_of(unreachable), "skipped because no leader responded")
 
     after, cursor = (_positions(arguments, name) for name in ("after", "cursor"))
     origins = await _origins(survey, list(stretches), arguments, is_forward)
@@ -94,11 +94,16 @@ def _chosen(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPa
         bounds = [[whole_number("A partition", n, most=INT32_MAX) for n in each] for each in spans]
         numbers = [n for n in numbers if any(each[0] <= n <= each[-1] for each in bounds)]
         if not numbers:
-            raise Refusal(f"{topic.name} has the partitions 0 to {len(topic.partitions) - 1}.")
+            raise Refusal(
+                f"The topic {topic.name} only has partitions 0 to {len(topic.partitions) - 1}."
+            )
     note = ""
     if len(numbers) > _PARTITIONS_AT_ONCE:
         numbers = numbers[:_PARTITIONS_AT_ONCE]
-        note = f"Only partitions {numbers[0]} to {numbers[-1]} are read; name others above."
+        note = (
+            f"Only partitions {numbers[0]} to {numbers[-1]} are shown. To see others, enter them "
+            "in the Partitions field."
+        )
     return [TopicPartition(topic.name, number) for number in numbers], note
 
 

@@ -37,5 +37,5 @@ async def delete(visit: Visit, arguments: Arguments) -> None:
     """Delete a topic, provided that the `confirm` argument repeats the topic's name."""
     name = arguments.text("name")
     if arguments.text("confirm", "") != name:
-        raise Refusal("That is not the topic's name.")
+        raise Refusal("The name that you typed does not match the topic's name.")
     await (await visit.admin()).delete_topic(name)

@@ -33,7 +33,9 @@ async def resend(visit: Visit, arguments: Arguments) -> Json:
     """
     entry, topic = await named_entry(visit, arguments), arguments.text("to")
     if entry.kind == "marker":
-        raise Refusal("A marker is the coordinator's, and cannot be sent.")
+        raise Refusal(
+            "A transaction marker cannot be resent, because only the coordinator writes markers."
+        )
     partition = entry.place.partition if topic == entry.place.topic else None
     return await _send(visit, topic, partition, entry.record)
 
@@ -49,13 +51,15 @@ def _bytes(arguments: Arguments, name: str) -> bytes | None:
     try:
         return bytes.fromhex(text) if kind == "hex" else text.encode()
     except ValueError:
-        raise Refusal(f"The {name} is not hex: pairs of digits, such as 00 ff.") from None
+        raise Refusal(
+            f"The {name} is not valid hex. Enter pairs of hex digits, such as 00 ff."
+        ) from None
 
 
 async def _send(visit: Visit, topic: str, partition: int | None, record: Record) -> Json:
     partitions = (await visit.topology()).topic(topic).partitions
     if partition is not None and partition not in partitions:
-        raise Refusal(f"{topic} has the partitions 0 to {len(partitions) - 1}.")
+        raise Refusal(f"The topic {topic} only has partitions 0 to {len(partitions) - 1}.")
     producer: Producer = Producer(
         visit.options.bootstrap, delivery_timeout_ms=_DELIVERY_TIMEOUT_MS, **visit.connection()
     )

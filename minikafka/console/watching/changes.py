@@ -11,31 +11,35 @@ from minikafka.operations.topics import partition_name
 from minikafka_client import PartitionInfo
 
 _FENCED: Final = (
-    "It has shut down, or the controller no longer hears from it. A fenced broker leads nothing, "
-    "and clients are not sent to it."
+    "The broker has shut down, or the controller no longer receives its heartbeats. A fenced "
+    "broker leads no partitions, and clients are not directed to it."
 )
-_UNFENCED: Final = "It sends heartbeats to the controller again, and has caught up on the metadata."
+_UNFENCED: Final = (
+    "The broker is sending heartbeats to the controller again and has caught up with the "
+    "metadata log."
+)
 _ELECTED: Final = (
-    "A majority of the voters has elected it, as its metadata log is as new as theirs."
+    "A majority of the voters elected this node, because its metadata log is at least as up to "
+    "date as theirs."
 )
 _NO_CONTROLLER: Final = (
-    "An election needs a majority of the voters. Until then no leader and no ISR can change; "
-    "leaders that are alive go on serving."
+    "Electing a controller requires a majority of the voters. Until then, partition leaders and "
+    "ISRs cannot change, but running leaders keep serving clients."
 )
 _CLEAN: Final = (
-    "The controller has chosen a replica that has every committed record, and raised the leader "
-    "epoch, by which the former leader is refused."
+    "The controller chose a replica that has every committed record. It also increased the "
+    "leader epoch, so that the former leader's requests are rejected."
 )
 _NOT_FROM_ISR: Final = (
-    "It was not in the ISR when last seen. If this was an unclean election, the committed records "
-    "that it lacks are lost."
+    "The new leader was not in the ISR at the last poll. If this was an unclean election, any "
+    "committed records that it lacks are lost."
 )
-_OFFLINE: Final = "No replica that is known to have every committed record is alive."
+_OFFLINE: Final = "None of the replicas that are known to have every committed record is running."
 _SHRUNK: Final = (
-    "Its broker was fenced, or it has not caught up with the leader for replica.lag.time.max.ms. "
-    "The high watermark no longer waits for it."
+    "The broker was fenced, or its replica has not caught up with the leader for "
+    "replica.lag.time.max.ms. The high watermark no longer waits for this replica."
 )
-_EXPANDED: Final = "It has fetched from the leader up to the high watermark."
+_EXPANDED: Final = "The replica has fetched all records up to the leader's high watermark."
 
 _Change = tuple[Tone, str, str]
 """A partition change: its tone, its text with `{}` for the partition names, and its explanation."""
@@ -71,7 +75,7 @@ def _of_the_quorum(old: Topology, new: Topology) -> Iterator[Happening]:
     before, now = old.quorum, new.quorum
     if now is None:
         if before is not None:
-            yield Happening("bad", "No active controller answers.", _NO_CONTROLLER)
+            yield Happening("bad", "No active controller is responding.", _NO_CONTROLLER)
     elif before is None or before.leader_epoch != now.leader_epoch:
         text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
         yield Happening("info", text, _ELECTED)
@@ -79,10 +83,10 @@ def _of_the_quorum(old: Topology, new: Topology) -> Iterator[Happening]:
 
 def _of_a_partition(old: PartitionInfo | None, new: PartitionInfo) -> Iterator[_Change]:
     if old is None:
-        yield "info", "Added: {}.", ""
+        yield "info", "Partition added: {}.", ""
         return
     if set(old.replicas) != set(new.replicas):
-        yield "info", "Other replicas are assigned to {}.", ""
+        yield "info", "The replica assignment of {} has changed.", ""
     for broker in sorted(set(old.isr) - set(new.isr)):
         yield "warn", f"Broker {broker} has left the ISR of {{}}.", _SHRUNK
     if new.leader != old.leader:

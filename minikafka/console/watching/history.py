@@ -144,8 +144,8 @@ class Timeline:
         if away_ms > _GAP_MS + every_s * 1000:
             seconds = round(away_ms / 1000)
             away = f"{seconds} s" if seconds < 120 else f"{seconds // 60} min"
-            why = "Of what happened meanwhile only the outcome is known."
-            self.add(at_ms, Happening("gap", f"Not watched for {away}.", why))
+            why = "No console page was open, so only the net changes during this time are known."
+            self.add(at_ms, Happening("gap", f"Not monitored for {away}.", why))
         for happening in found:
             self.add(at_ms, happening)
 

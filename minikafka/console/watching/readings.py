@@ -63,7 +63,7 @@ class Readings:
         Raises the query's ClientError or Refusal if it failed.
         """
         reading = self._renewed(question)
-        assert reading.task is not None, "it has been asked"
+        assert reading.task is not None, "_renewed() has started the query"
         if not reading.task.done():
             is_first = reading.value is None and reading.error is None
             await asyncio.wait([reading.task], timeout=None if is_first else _PATIENCE_S)
@@ -84,7 +84,7 @@ class Readings:
     async def glance(self, question: Question[T]) -> T | None:
         """Wait briefly for a fresh result, then return the latest result or None."""
         reading = self._renewed(question)
-        assert reading.task is not None, "it has been asked"
+        assert reading.task is not None, "_renewed() has started the query"
         await asyncio.wait([reading.task], timeout=_GLANCE_S)
         value: T | None = reading.value
         return value

@@ -11,13 +11,13 @@ from minikafka.operations.topics import partition_name
 from minikafka_client import GroupDescription, MemberDescription
 
 _STATES: Final = {
-    "PreparingRebalance": "The coordinator waits for every member to join again.",
-    "CompletingRebalance": "All have joined; the group's leader now assigns the partitions.",
-    "Assigning": "Members or topics have changed, and the coordinator computes a new assignment.",
-    "Reconciling": "A partition goes to its new member only when the old one has given it up.",
-    "NotReady": "Topics of the topology are missing, or do not fit it.",
-    "Stable": "Every member has what is assigned to it.",
-    "Empty": "It has no members. Its offsets are kept.",
+    "PreparingRebalance": "The coordinator is waiting for every member to rejoin.",
+    "CompletingRebalance": "All members have joined. The group leader is assigning partitions.",
+    "Assigning": "Members or topics have changed. The coordinator is computing a new assignment.",
+    "Reconciling": "A partition moves to its new owner only after the old owner has released it.",
+    "NotReady": "Topics that the topology needs are missing or do not match the topology.",
+    "Stable": "Every member owns the partitions that are assigned to it.",
+    "Empty": "The group has no members. Its committed offsets are kept.",
 }
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
 """In these states, the coordinator of a classic group does not report the members' assignments."""
@@ -48,14 +48,17 @@ class GroupHistory:
     ) -> Iterator[Happening]:
         before, now = member_names(old.members), member_names(new.members)
         if left := [name for member, name in before.items() if member not in now]:
-            why = "It has said goodbye, or its session has timed out."
+            why = "The member left the group, or its session timed out."
             yield Happening("warn", f"Left: {some_of(left)}.", why)
         if joined := [name for member, name in now.items() if member not in before]:
             yield Happening("info", f"Joined: {some_of(joined)}.")
         state = Happening("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
         if new.state not in (old.state, "Stable"):
             yield state
-        for verb, has, had in (("gave up", self._owned, owned), ("was given", owned, self._owned)):
+        for verb, has, had in (
+            ("released", self._owned, owned),
+            ("was assigned", owned, self._owned),
+        ):
             moves = {m: sorted({*has.get(m, ())} - {*had.get(m, ())}) for m in now}
             told = [f"{now[m]} {verb} {some_of(places)}." for m, places in moves.items() if places]
             yield from (Happening("info", text) for text in told[:_MEMBERS_TOLD])

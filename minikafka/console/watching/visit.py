@@ -185,4 +185,4 @@ def _topology_good_for_s(topology: Topology) -> float:
 
 
 def _report(name: str, error: BaseException) -> None:
-    logger.error("%s has failed", name, exc_info=error)
+    logger.error("Task %s failed", name, exc_info=error)

@@ -15,22 +15,25 @@ from minikafka.testing.errors import ClusterError
 HARMS: Final = {
     "stop": (
         "stopped",
-        "A controlled shutdown: it has the controller move its leaderships away before it goes.",
+        "In a controlled shutdown, the broker asks the controller to move its partition "
+        "leaderships to other brokers before it exits.",
     ),
     "kill": (
         "killed",
-        "Its process ends without a word. minikafka's controller notices the closed connection at "
-        "once; Apache Kafka's waits for broker.session.timeout.ms.",
+        "The process exits without warning. minikafka's controller notices the closed connection "
+        "immediately, while Apache Kafka's controller waits for broker.session.timeout.ms.",
     ),
     "pause": (
         "paused",
-        "As in a long garbage collection, connections stay open and nothing is answered. Only "
-        "missing heartbeats tell, after broker.session.timeout.ms.",
+        "As during a long garbage collection pause, the broker's connections stay open but it "
+        "does not respond. The controller notices the missing heartbeats after "
+        "broker.session.timeout.ms.",
     ),
     "cut": (
         "cut off",
-        "Clients reach it, other nodes do not. It may go on believing that it leads, but without "
-        "its followers it commits nothing: a producer that writes there waits for its timeout.",
+        "Clients can reach the broker, but other nodes cannot. The broker may still believe that "
+        "it is a leader, but it cannot commit records without its followers. A producer that "
+        "writes to it waits until it times out.",
     ),
 }
 """For each kind of fault, the label for the affected node and an explanation for the user."""

@@ -151,8 +151,8 @@ class Director:
             try:
                 await playing.stage.close()
             except (ClientError, ClusterError) as error:
-                logger.warning("a scene could not tidy up: %s", error)
-                return f"The scene could not tidy up: {error}"
+                logger.warning("A scene could not clean up: %s", error)
+                return f"The scene could not clean up: {error}"
             finally:
                 self._playing = None
         return None
@@ -174,7 +174,10 @@ class Director:
     def _free_stage(self, arguments: Arguments) -> tuple[Stage, int]:
         playing, node = self._playing, arguments.number("node", most=INT32_MAX)
         if playing is None or playing.scene is not FREE_PLAY or self._in_turn.locked():
-            raise Refusal(f"Begin {FREE_PLAY.title} first.", HTTPStatus.CONFLICT)
+            raise Refusal(
+                f'Start the scene "{FREE_PLAY.title}" before you inject or remove a fault.',
+                HTTPStatus.CONFLICT,
+            )
         if node not in playing.stage.nodes:
             raise Refusal(f"There is no node {node}.")
         return playing.stage, node

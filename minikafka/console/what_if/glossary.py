@@ -24,39 +24,75 @@ class Term(NamedTuple):
 
 TERMS: Final = (
     Term("Record", "one message, such as an order."),
-    Term("Broker", "a server that stores records. Several of them are a cluster.", "cluster"),
+    Term("Broker", "a server that stores records. Several brokers form a cluster.", "cluster"),
     Term("Producer", "a program that sends records."),
     Term("Consumer", "a program that reads records."),
     Term("Topic", "a named stream of records."),
     Term("Log", "a list of records that grows only at its end."),
-    Term("Partition", "one log of a topic. A topic may have several, to spread the work."),
-    Term("Offset", "a record's number in its partition, counted from 0."),
-    Term("Replica", "one broker's copy of a partition."),
-    Term("Leader", "the one replica that takes new records.", "leads?|led"),
-    Term("Follower", "any other replica. It copies from the leader.", "follows"),
-    Term("Controller", "the server that decides who leads. Here it is one of the brokers."),
-    Term("Log end", "the offset that a replica's next record will get."),
-    Term("Fetch", "to ask a broker for records. Nothing is ever pushed.", "fetche[sd]|fetching"),
-    Term("ISR", "the in-sync replicas: the leader and the followers that keep up.", "in sync"),
-    Term("Committed", "held by every replica in the ISR, so it outlives the leader.", "commits?"),
-    Term("High watermark", "the offset before which all is committed. Consumers read up to it."),
-    Term("Acknowledge", "the leader tells the producer that it is written.", r"acknowledge\w+"),
-    Term("acks=all", "the producer wants to be acknowledged only when the record is committed."),
-    Term("acks=1", "the producer wants to be acknowledged as soon as the leader has the record."),
-    Term("min.insync.replicas", "with fewer replicas in the ISR than this, nothing is committed."),
-    Term("Leader epoch", "a number that grows with each new leader of a partition."),
-    Term("Fenced", "given up by the controller: such a broker leads nothing.", "fences"),
-    Term("Preferred leader", "a partition's first replica. Leading there spreads the work evenly."),
-    Term("Truncate", "to cut records off the end of a log.", "truncate[sd]"),
-    Term("Unclean election", "making a replica the leader although it is not in the ISR."),
-    Term("Metadata", "the cluster's own log: of topics, leaders and ISRs."),
-    Term("Voter", "a server that copies the metadata and may be elected controller."),
-    Term("Quorum", "the voters together. More than half of them must agree on each change."),
     Term(
-        "Group", "consumers that share a topic: each partition is read by one member.", "members?"
+        "Partition", "one log of a topic. A topic can have several partitions to spread the load."
     ),
-    Term("Rebalance", "sharing out a group's partitions anew."),
-    Term("Assignor", "the rule by which partitions are shared out in a rebalance."),
+    Term("Offset", "a record's position in its partition, counted from 0."),
+    Term("Replica", "one broker's copy of a partition."),
+    Term("Leader", "the one replica of a partition that accepts new records.", "leads?|led"),
+    Term("Follower", "a replica that copies records from the leader.", "follows"),
+    Term(
+        "Controller", "the server that chooses the leaders. Here, one of the brokers has this role."
+    ),
+    Term("Log end", "the offset that a replica's next record will get."),
+    Term(
+        "Fetch",
+        "to request records from a broker. Brokers never push records.",
+        "fetche[sd]|fetching",
+    ),
+    Term("ISR", "the in-sync replicas: the leader and the followers that keep up.", "in sync"),
+    Term(
+        "Committed",
+        "stored by every replica in the ISR, so that the record survives the loss of the leader.",
+        "commits?",
+    ),
+    Term(
+        "High watermark",
+        "the offset before which all records are committed. Consumers can only read up to this "
+        "offset.",
+    ),
+    Term(
+        "Acknowledge",
+        "to confirm to the producer that the leader has written a record.",
+        r"acknowledge\w+",
+    ),
+    Term(
+        "acks=all", "the producer asks for an acknowledgement only after the record is committed."
+    ),
+    Term(
+        "acks=1", "the producer asks for an acknowledgement as soon as the leader has the record."
+    ),
+    Term(
+        "min.insync.replicas",
+        "the minimum number of replicas that must be in the ISR for records to be committed.",
+    ),
+    Term("Leader epoch", "a number that increases each time a partition gets a new leader."),
+    Term(
+        "Fenced",
+        "marked as unavailable by the controller. A fenced broker leads no partitions.",
+        "fences",
+    ),
+    Term(
+        "Preferred leader",
+        "the first replica of a partition. When preferred leaders lead, the load is spread evenly.",
+    ),
+    Term("Truncate", "to remove records from the end of a log.", "truncate[sd]"),
+    Term("Unclean election", "making a replica the leader although it is not in the ISR."),
+    Term("Metadata", "the cluster's internal log, which describes the topics, leaders and ISRs."),
+    Term("Voter", "a server that stores the metadata and can be elected as the controller."),
+    Term("Quorum", "the set of all voters. More than half of them must agree on each change."),
+    Term(
+        "Group",
+        "a set of consumers that share a topic. Each partition is read by one member.",
+        "members?",
+    ),
+    Term("Rebalance", "a redistribution of the partitions among the members of a group."),
+    Term("Assignor", "the algorithm that distributes the partitions in a rebalance."),
     Term("Coordinator", "the broker that keeps track of a group's members."),
 )
 

@@ -34,7 +34,7 @@ class Stage:
 
     def __init__(self, visit: Visit, cluster: Cluster, found: Topology) -> None:
         if found.quorum is None or len(found.live) < len(cluster.addresses):
-            raise Refusal("A scene begins on a cluster whose brokers are all up.")
+            raise Refusal("All brokers must be running before a scene can start.")
         names = (f"what-if-{number}" if number > 1 else "what-if" for number in count(1))
         self.topic = next(name for name in names if name not in found.topics)
         self.nodes = sorted(cluster.addresses)
@@ -61,7 +61,7 @@ class Stage:
         configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
         topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
         await (await self._visit.admin()).create_topic(topic)
-        await self.until("the topic is there", lambda: self.topic in self.seen.topics)
+        await self.until("the topic exists", lambda: self.topic in self.seen.topics)
 
     async def spread_topic(self, partition_count: int) -> None:
         """Create the scene's topic with up to three replicas per partition, assigned round-robin.
@@ -82,7 +82,7 @@ class Stage:
 
     async def bring_back(self, node: int) -> None:
         """Remove a node's fault and add an event to the timeline."""
-        self.note(Happening("good", f"Broker {node} is brought back."))
+        self.note(Happening("good", f"Broker {node} is being restored."))
         await self.damage.heal(node)
 
     async def elect(self, *, unclean: bool = False) -> None:
@@ -114,7 +114,7 @@ class Stage:
             ends = await marks_at_once(self._visit, self.seen, [place], LogMark.LOG_END)
             return all(ends.get((node, place)) == offset for node in nodes)
 
-        await _wait(f"the log ends at {offset}", check)
+        await _wait(f"the log end offset is {offset}", check)
 
     async def mark_lost(self) -> list[str]:
         """Mark the acknowledged records that are missing from partition 0 as lost, and return their
@@ -168,7 +168,7 @@ class Stage:
             ends = [each["logEnd"] for each in partition["replicas"]]
             return None not in (partition["highWatermark"], *ends)
 
-        await _wait("every replica answers", check)
+        await _wait("every replica responds", check)
         return taken
 
     def note(self, happening: Happening) -> None:
@@ -212,4 +212,4 @@ async def _wait(what: str, check: Callable[[], Awaitable[bool]]) -> None:
         except ClientError as error:  # The request may have gone to the node with the fault.
             reason = f" ({error})"
         await asyncio.sleep(_LOOK_EVERY_S)
-    raise Refusal(f"The scene has waited in vain until {what}{reason}.")
+    raise Refusal(f"The scene timed out waiting until {what}{reason}.")

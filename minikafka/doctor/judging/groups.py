@@ -37,9 +37,9 @@ _MARKER: Final = 1
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _NOT_READY: Final = "NotReady"
 _TOO_SLOW: Final = (
-    "A member that takes longer than max.poll.interval.ms between two polls is thrown out, cannot "
-    "commit, and gets the same records again: raise max.poll.interval.ms, or lower "
-    "max.poll.records."
+    "A member that takes longer than max.poll.interval.ms between two polls is removed from the "
+    "group, cannot commit, and receives the same records again. In that case, raise "
+    "max.poll.interval.ms or lower max.poll.records."
 )
 
 
@@ -127,21 +127,24 @@ def _open_transaction(
     first = transactions[0]
     names = partition_names(each.place for each in transactions)
     readers = "consumers with read_committed" + (f" ({named('group', groups)})" if groups else "")
-    holds = f"holds back {readers} in {named('partition', names)}"
+    holds = f"blocks {readers} in {named('partition', names)}"
     if first.is_hanging:
         abort = command("transactions", "abort", *first.place, "--start-offset", first.first_offset)
-        problem = f"An open transaction that no coordinator knows of {holds}, for ever."
-        return Finding("hanging-transaction", problem, f"End it: {abort}.", names)
+        problem = f"An open transaction that is unknown to every coordinator {holds} indefinitely."
+        return Finding(
+            "hanging-transaction", problem, f"Abort the transaction with {abort}.", names
+        )
     open_ms = max(first.open_ms, activity.watched_ms)
-    which, ends = "An open transaction", f"{command('transactions', 'list')} names it"
+    which, ends = "An open transaction", f"Run {command('transactions', 'list')} to find its id"
     if first.transactional_id is not None:
         which = f"The open transaction of {first.transactional_id}"
-        ends = f"the broker aborts it when it is {duration(first.timeout_ms)} old"
+        ends = f"The broker aborts the transaction when it is {duration(first.timeout_ms)} old"
     return Finding(
         "open-transaction",
-        f"{which} {holds}, and has done so for {duration(open_ms)}.",
-        f"Let its producer commit or abort, or start it again with its transactional.id; {ends}. "
-        "A lower transaction.timeout.ms in the producer shortens such waits.",
+        f"{which} {holds}. It has been open for {duration(open_ms)}.",
+        "Make the producer commit or abort, or restart the producer with the same "
+        f"transactional.id. {ends}. A lower transaction.timeout.ms in the producer shortens such "
+        "delays.",
         names,
         is_note=open_ms < (CONCLUSIVE_MS if groups else _LONG_TRANSACTION_MS),
     )
@@ -155,19 +158,20 @@ def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -
     if states == {_NOT_READY}:
         yield Finding(
             "streams-group-not-ready",
-            f"The streams group {group_id} is NotReady and gets no tasks.",
-            "A source topic is missing, topics that are joined differ in their numbers of "
-            "partitions, or an internal topic cannot be created (replication.factor, rights). The "
-            f"application logs which; {describe} shows the group.",
+            f"The streams group {group_id} is in the NotReady state and is not assigned any tasks.",
+            "A source topic is missing, joined topics have different partition counts, or an "
+            "internal topic cannot be created (check replication.factor and the ACLs). The "
+            f"application's log gives the cause. Run {describe} to see the group.",
             (group_id,),
             is_note=is_brief,
         )
     elif states.issubset(_REBALANCING) or _keeps_losing_members(looks, is_stuck=bool(stuck)):
         yield Finding(
             "rebalancing",
-            f"Group {group_id} keeps rebalancing: it came to no rest in the {watched} watched.",
-            f"{_TOO_SLOW} One that has died holds a rebalance up for session.timeout.ms. "
-            f"{describe} shows the members.",
+            f"Group {group_id} keeps rebalancing and did not stabilize during {watched} of "
+            "observation.",
+            f"{_TOO_SLOW} A member that has crashed delays a rebalance for session.timeout.ms. "
+            f"Run {describe} to see the members.",
             (group_id,),
             is_note=is_brief,
         )
@@ -202,25 +206,25 @@ def _standstill(
         for place, each in stuck.items()
     )
     backlog = counted(sum(map(_backlog, stuck.values())), "record")
-    where = f"{named('partition', partition_names(stuck))} in the {duration(activity.watched_ms)}"
+    where = f"{named('partition', partition_names(stuck))} during {duration(activity.watched_ms)}"
     describe = command("groups", "describe", group_id)
     is_note = not is_overdue or activity.watched_ms < CONCLUSIVE_MS
     if look.group_type == "share":
         return Finding(
             "queue-stands",
-            f"The share group {group_id} has workers and a backlog of {backlog}, but no progress "
-            f"in {where} watched.",
-            "Its workers hang, do not acknowledge, or take longer than "
-            f"share.record.lock.duration.ms. {describe} shows who they are.",
+            f"The share group {group_id} has members and a backlog of {backlog}, but made no "
+            f"progress in {where} of observation.",
+            "The members are stuck, do not acknowledge records, or take longer than "
+            f"share.record.lock.duration.ms. Run {describe} to see the members.",
             (group_id,),
             is_note,
         )
     return Finding(
         "group-stands",
-        f"Group {group_id} has members and a lag of up to {backlog}, but has committed nothing for "
-        f"{where} watched.",
-        f"A member hangs, is slow, or commits seldom; {describe} shows which has these partitions. "
-        f"{_TOO_SLOW}",
+        f"Group {group_id} has members and a lag of up to {backlog}, but committed no offsets for "
+        f"{where} of observation.",
+        f"A member is stuck, is slow, or rarely commits. Run {describe} to see which member owns "
+        f"these partitions. {_TOO_SLOW}",
         (group_id,),
         is_note,
     )
@@ -235,8 +239,9 @@ def _without_members(activity: Activity) -> Iterator[Finding]:
     if idle:
         yield Finding(
             "no-members",
-            f"Records wait for {named('group', idle)}, without any member to read them.",
-            f"Start the consumers. If they are running, they have left the group. {_TOO_SLOW}",
+            f"Records wait to be read by {named('group', idle)}, but no member is running.",
+            "Start the consumers. If they are already running, they have left the group. "
+            f"{_TOO_SLOW}",
             tuple(idle),
             is_note=True,
         )

@@ -23,9 +23,9 @@ _CROWDED_BY_CONNECTIONS: Final = 0.5
 for log files, and starts rejecting clients soon after this point.
 """
 ANOTHER_CLUSTER: Final = (
-    "Mount the volume that belongs to this node, or give it the cluster id that the volume has. "
-    "If its data are not needed, move the whole directory aside; never edit or delete "
-    "meta.properties alone."
+    "Mount the volume that belongs to this node, or start the node with the volume's cluster id. "
+    "If you do not need the data, move the whole directory away. Never edit or delete only "
+    "meta.properties."
 )
 
 
@@ -52,13 +52,17 @@ def judge_closed_port(host: Host, visit: Visit) -> Finding:
     """Return the finding for a node whose listener accepts no connections for no known reason."""
     problem, at = f"at {visit.address} {obstacle_text(visit)}.", (str(visit.address),)
     if host.process is not None:
-        remedy = "It is starting, or waits for a majority of the voters: its log says which."
-        return Finding("not-ready", f"The node runs, but {problem}", remedy, at)
+        remedy = (
+            "The node is still starting or is waiting for a majority of the voters. Check its "
+            "log for the cause."
+        )
+        return Finding("not-ready", f"The node is running, but {problem}", remedy, at)
     remedy = (
-        f"User {host.user} may write its data; if another user starts it, check that one's "
-        "permissions by --user NAME. If it has ended by itself, the last line of its log says why."
+        f"User {host.user} can write the node's data. If a different user starts the node, check "
+        "that user's permissions with --user NAME. If the node exited unexpectedly, the last "
+        "line of its log gives the reason."
     )
-    return Finding("not-running", f"The node does not run: {problem}", remedy, at)
+    return Finding("not-running", f"The node is not running: {problem}", remedy, at)
 
 
 def judge_own_port(host: Host, visit: Visit) -> Iterator[Finding]:
@@ -67,7 +71,7 @@ def judge_own_port(host: Host, visit: Visit) -> Iterator[Finding]:
         yield Finding(
             "port-taken",
             f"The node cannot listen at {visit.address}, where {obstacle_text(visit)}.",
-            "Stop that program (`ss -ltnp` names it), or give the listener another port.",
+            "Stop that program (find it with `ss -ltnp`), or give the listener a different port.",
             (str(visit.address),),
         )
 
@@ -78,20 +82,25 @@ def _access(host: Host, directory: Directory) -> Iterator[Finding]:
         yield Finding(
             "read-only",
             f"{path} is on a file system that is mounted read-only.",
-            "Mount it writable: drop `:ro` from a container's volume, or name it in the unit's "
-            "ReadWritePaths=. If the kernel has made it read-only, `dmesg` shows the disk's error.",
+            "Mount the file system as writable: remove `:ro` from the container's volume, or add "
+            "the path to ReadWritePaths= in the systemd unit. If the kernel remounted it "
+            "read-only, `dmesg` shows the disk error.",
             (path,),
         )
     elif directory.forbidden:
         first, owner = directory.forbidden[0]
         user, quoted = shlex.quote(host.user), shlex.quote(path)
         if not first.startswith(path):
-            remedy = f"Make the directory, `install -d -o {user} {quoted}`, and let that user "
-            remedy += "pass through those above it."
+            remedy = (
+                f"Create the directory with `install -d -o {user} {quoted}`, and give that user "
+            )
+            remedy += "execute permission on its parent directories."
         elif owner == host.user:
-            remedy = f"Give the permissions back: `chmod -R u+rwX {quoted}`."
+            remedy = f"Restore the permissions with `chmod -R u+rwX {quoted}`."
         else:
-            remedy = f"Run the node as {owner}, or hand the data over: `chown -R {user} {quoted}`."
+            remedy = (
+                f"Run the node as {owner}, or change the owner with `chown -R {user} {quoted}`."
+            )
         yield Finding(
             "not-writable",
             f"User {host.user} has no permission to write the node's data: {first} belongs to "
@@ -103,7 +112,7 @@ def _access(host: Host, directory: Directory) -> Iterator[Finding]:
         yield Finding(
             "directory-damaged",
             f"The log directory {path} cannot be used: {directory.damage}.",
-            "Check log.dirs and that its disk is mounted, or put the directory back from a backup.",
+            "Check log.dirs and that the disk is mounted, or restore the directory from a backup.",
             (path,),
         )
 
@@ -117,13 +126,18 @@ def _identity(
     if meta.node_id != settings.node_id:
         yield Finding(
             "another-node",
-            f"{path}/meta.properties is of node {meta.node_id}, and node.id is {settings.node_id}.",
-            f"Set node.id={meta.node_id}, or give this node its own directory in log.dirs.",
+            f"{path}/meta.properties belongs to node {meta.node_id}, but node.id is "
+            f"{settings.node_id}.",
+            f"Set node.id={meta.node_id}, or give this node a separate directory in log.dirs.",
             (path,),
         )
     if meta.cluster_id != (given or first):
-        other = f"the node is started for {given}" if given else f"its other data are of {first}"
-        problem = f"{path}/meta.properties is of another cluster, {meta.cluster_id}: {other}."
+        other = (
+            f"the node is started with cluster id {given}"
+            if given
+            else f"the node's other directories belong to cluster {first}"
+        )
+        problem = f"{path}/meta.properties belongs to another cluster ({meta.cluster_id}): {other}."
         yield Finding("another-cluster", problem, ANOTHER_CLUSTER, (path,))
 
 
@@ -134,8 +148,8 @@ def _missing_metadata(host: Host) -> Iterator[Finding]:
         yield Finding(
             "metadata-missing",
             f"{first.path} has no meta.properties, although this node has data.",
-            "Check that its disk is mounted and that log.dirs has its old order, or put the "
-            "directory back from a backup.",
+            "Check that the disk is mounted and that the order of log.dirs has not changed, or "
+            "restore the directory from a backup.",
             (first.path,),
         )
 
@@ -146,19 +160,21 @@ def _history(settings: BrokerSettings, host: Host) -> Iterator[Finding]:
     if host.refusal is not None:
         yield Finding(
             "metadata-conflict",
-            "This node has stopped to keep its topics: empty voters were a majority and elected "
-            "each other, after nodes were added or replaced.",
+            "This node stopped in order to protect its topics. After nodes were added or "
+            "replaced, voters with empty logs formed a majority and elected a leader among "
+            "themselves.",
             " ".join(host.refusal.split()),
             (path,),
         )
     elif host.known_voters and len(configured - host.known_voters) > len(configured) / 2:
         yield Finding(
             "voters-changed",
-            f"controller.quorum.voters has {named('voter', sorted(configured))}, and the data are "
-            f"of a quorum of {some(sorted(host.known_voters))}: the new voters are a majority, and "
-            "if they are empty they elect each other, without this node's topics.",
-            "Put controller.quorum.voters back, and add voters one by one: see "
-            '"From one node to three" in docs/operating.md.',
+            f"controller.quorum.voters lists {named('voter', sorted(configured))}, but the data "
+            f"belongs to a quorum of {named('voter', sorted(host.known_voters))}. The new voters "
+            "form a majority. If their logs are empty, they will elect a leader that does not "
+            "know this node's topics.",
+            "Restore the previous value of controller.quorum.voters and add voters one at a "
+            'time, as described under "From one node to three" in docs/operating.md.',
             (path,),
         )
 
@@ -168,51 +184,61 @@ def _space(directory: Directory) -> Iterator[Finding]:
     if directory.strays:
         names = [name for name, _ in directory.strays]
         cause = (
-            "All partitions were set aside, as when empty voters were a majority and elected each "
-            "other after nodes were added or replaced: these may be the only copy of your topics, "
-            "so keep them."
+            "All partitions were marked as stray. This happens when nodes are added or replaced "
+            "and voters with empty logs form a majority. These directories may hold the only "
+            "copy of your topics, so keep them."
             if not directory.partition_count
-            else "They are partitions that the cluster's metadata did not know: deleted while the "
-            "node was down, or lost when empty voters elected each other."
+            else "These partitions are unknown to the cluster's metadata. They were deleted while "
+            "the node was down, or lost when voters with empty logs formed a majority."
         )
         yield Finding(
             "stray-directories",
             f"{path} holds {size(sum(count for _, count in directory.strays))} in "
             f"{counted(len(names), '-stray folder')}, which retention never deletes: "
             f"{some(names)}.",
-            f"{cause} `minikafka dump-log` shows what is in them; remove what you do not need.",
+            f"{cause} Inspect their contents with `minikafka dump-log`, and remove only what you "
+            "do not need.",
             tuple(f"{path}/{name}" for name in names),
         )
     if is_nearly_full(directory.total_bytes, directory.usable_bytes):
         yield Finding(
             "disk-full",
-            f"The disk of {path} has {size(directory.usable_bytes)} left of "
+            f"The disk of {path} has only {size(directory.usable_bytes)} free out of "
             f"{size(directory.total_bytes)}.",
-            "Make room, or add a directory on another disk to log.dirs. Delete no segment by hand: "
-            "lower retention.ms or retention.bytes, which is per partition.",
+            "Free up space, or add a directory on another disk to log.dirs. Do not delete "
+            "segment files manually. Instead, lower retention.ms or retention.bytes (which "
+            "applies per partition).",
             (path,),
         )
 
 
 def _open_files(host: Host) -> Iterator[Finding]:
     process = host.process
-    cause = "A larger segment.bytes or segment.ms makes fewer segments."
+    cause = "A larger segment.bytes or segment.ms results in fewer segments."
     if process is None:
         limit, count = host.file_limit, sum(each.segment_count for each in host.directories)
         is_crowded = 0 < _CROWDED * limit < count
-        use = f"each connection takes one, and so may each of {counted(count, 'segment')}"
+        use = (
+            "Each connection needs a file descriptor, and so may each of its "
+            f"{counted(count, 'segment')}"
+        )
     else:
         limit = process.file_limit
         is_crowded = process.file_count > _CROWDED * limit
-        use = f"{process.file_count:,} are open, {process.socket_count:,} of them connections"
+        use = (
+            f"The node has {process.file_count:,} open, and {process.socket_count:,} of them are "
+            "connections"
+        )
         if process.socket_count > _CROWDED_BY_CONNECTIONS * limit:
             is_crowded = True
-            cause = "Find who leaks connections (`ss -tn`), and set max.connections.per.ip."
+            cause = (
+                "Find the client that leaks connections (`ss -tn`), and set max.connections.per.ip."
+            )
     if is_crowded or 0 < limit <= _USUAL_FILE_LIMIT:
         yield Finding(
             "open-files",
-            f"The node's limit of open files is {limit}, and {use}: beyond it a node refuses "
-            'clients, or ends with "Too many open files".',
-            "Raise the hard limit: LimitNOFILE=100000 in its unit, `--ulimit nofile=100000` for a "
-            f"container, `ulimit -n 100000` in a shell. {cause}",
+            f"The node's limit of open files is {limit}. {use}. At the limit, a node rejects "
+            'clients or exits with "Too many open files".',
+            "Raise the hard limit with LimitNOFILE=100000 in the systemd unit, `--ulimit "
+            f"nofile=100000` for a container, or `ulimit -n 100000` in a shell. {cause}",
         )

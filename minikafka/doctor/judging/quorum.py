@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
 
 _NO_MAJORITY: Final = (
-    "There is no majority of the voters, without which a node keeps its port closed"
+    "A majority of the voters is not available, so the node keeps its client port closed"
 )
 _OF_SECURITY: Final = (
     Obstacle.WANTS_TLS,
@@ -45,37 +45,42 @@ def judge_quorum(
         elif voter.is_own and host.process is None:
             yield from judge_own_port(host, voter.visit)
         else:
-            name = "the one" if voter.node_id is None else f"voter {voter.node_id}"
+            name = "the controller" if voter.node_id is None else f"voter {voter.node_id}"
             troubles[str(voter.visit.address)] = f"{name} at {voter.visit.address} {trouble}"
     told = "; ".join(troubles.values())
     remedy = (
-        f"Start the voters that are down, and check that {key} has the host and port of each "
-        "one's controller listener, the same on every node."
+        f"Start the voters that are down. Check that {key} lists the host and port of each "
+        "voter's controller listener and is the same on every node."
     )
     if any(each.visit.obstacle in _OF_SECURITY for each in voters):
         remedy = (
-            "Give every node the same protocol for the controller listener in "
-            "listener.security.protocol.map, stores that trust each other, and a login that the "
-            "voters accept (sasl.mechanism.controller.protocol, the listener's sasl.jaas.config)."
+            "Give every node the same security protocol for the controller listener in "
+            "listener.security.protocol.map, key stores and trust stores that match, and "
+            "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
+            "listener's sasl.jaas.config)."
         )
     if troubles and not has_leader and (not is_static or 2 * len(troubles) >= len(voters)):
         yield Finding("no-majority", f"{_NO_MAJORITY}: {told}.", remedy, tuple(troubles))
     elif troubles:
-        problem = f"Not all of {key} can be reached: {told}."
+        problem = f"Some addresses in {key} cannot be reached: {told}."
         yield Finding("voter-unreachable", problem, remedy, tuple(troubles))
     elif voters and not has_leader and host.process is not None:
-        problem = f"{_NO_MAJORITY}: the controllers that answer have no leader."
-        yield Finding("no-majority", problem, f"{remedy} The node's log says whom it waits for.")
+        problem = f"{_NO_MAJORITY}: the controllers that respond have no leader."
+        yield Finding(
+            "no-majority",
+            problem,
+            f"{remedy} The node's log names the voters that it is waiting for.",
+        )
 
 
 def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str | None:
     """Describe what is wrong at a voter's address as the end of a sentence, or return None."""
     if visit.obstacle is not None:
-        return f"is of no use, for {obstacle_text(visit)}"
+        return f"is unavailable because {obstacle_text(visit)}"
     if not visit.is_controller:
         return "is a broker's listener, not a controller's"
     if None not in (visit.cluster_id, cluster_id) and visit.cluster_id != cluster_id:
-        return "is of another cluster"
+        return "belongs to another cluster"
     if None not in (visit.node_id, voter_id) and visit.node_id != voter_id:
         return f"is {'another node' if visit.node_id == ANOTHER_NODE else f'node {visit.node_id}'}"
     return None
@@ -89,11 +94,11 @@ def _other_clusters(
             path = host.directories[0].path
             yield Finding(
                 "another-cluster",
-                f"{path}/meta.properties is of cluster {cluster_id}, and the controller at "
-                f"{visit.address} of another cluster, {visit.cluster_id}.",
-                f"{ANOTHER_CLUSTER} If it is the other voters that are new, they were empty and "
-                "have elected each other as a new cluster: keep this node's data, empty theirs, "
-                'and see "From one node to three" in docs/operating.md.',
+                f"{path}/meta.properties belongs to cluster {cluster_id}, but the controller at "
+                f"{visit.address} belongs to another cluster ({visit.cluster_id}).",
+                f"{ANOTHER_CLUSTER} If the other voters are new, they started with empty logs and "
+                "formed a new cluster. In that case, keep this node's data, delete theirs, and "
+                'see "From one node to three" in docs/operating.md.',
                 (path,),
             )
             return

@@ -31,7 +31,9 @@ _FEATURES: Final = {
     "streams.version": ("streams", "streams groups"),
 }
 _FETCH_TIMEOUT_MS: Final = 2000
-_ON_ITS_MACHINE: Final = "`minikafka doctor server.properties` on its machine says why it is not"
+_ON_ITS_MACHINE: Final = (
+    "To find the cause, run `minikafka doctor server.properties` on its machine."
+)
 
 
 def judge_replication(state: ClusterState) -> Iterator[Finding]:
@@ -81,57 +83,60 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
     if hidden := sorted(_hidden_brokers(state)):
         yield Finding(
             "listener-missing",
-            f"Clients of this listener are told no address of {named('broker', hidden)}, which is "
-            "up: its partitions have no leader for them.",
-            "Give every broker a listener of the same name in listeners and advertised.listeners.",
+            f"This listener advertises no address for {named('broker', hidden)}, which is "
+            "running. Clients of this listener see no leader for the partitions there.",
+            "Give every broker a listener with the same name in listeners and "
+            "advertised.listeners.",
             _texts(hidden),
         )
     down = sorted(known - _live_brokers(state) - set(hidden))
     if down:
         yield Finding(
             "broker-down",
-            f"The cluster is without {named('broker', down)}.",
-            f"Start it; {_ON_ITS_MACHINE} up. If it is gone for good: "
-            f"{command('cluster', 'retire', down[0])}.",
+            f"{named('Broker', down)} {'is' if len(down) == 1 else 'are'} down.",
+            f"Start each broker that is down. {_ON_ITS_MACHINE} If a broker is permanently gone, "
+            f"decommission it with {command('cluster', 'retire', down[0])}.",
             _texts(down),
         )
     if state.silent_brokers:
         yield Finding(
             "broker-silent",
-            f"No answer comes from {named('broker', state.silent_brokers)}.",
-            "It has just stopped, hangs, or advertises an address that cannot be reached from "
-            "here (advertised.listeners).",
+            f"No response was received from {named('broker', state.silent_brokers)}.",
+            "The broker has just stopped, is frozen, or advertises an address that cannot be "
+            "reached from this machine (advertised.listeners).",
             _texts(state.silent_brokers),
         )
     if state.is_quorum_silent:
         yield Finding(
             "no-controller",
-            "No controller answers: without a majority of the voters no topic can be changed and "
-            "no leader elected.",
-            "Start the voters that are down; `minikafka doctor server.properties` on any node "
-            "names them.",
+            "No controller responds. Without a majority of the voters, topics cannot be changed "
+            "and leaders cannot be elected.",
+            "Start the voters that are down. To identify them, run `minikafka doctor "
+            "server.properties` on any node.",
         )
     if lagging := [each for each in health.lagging_voters if each not in down]:
         yield Finding(
             "voter-behind",
-            f"The metadata log is not followed by {named('voter', lagging)}: the quorum has that "
-            "much less to spare.",
-            f"Start it; {_ON_ITS_MACHINE} following. If it is gone for good: "
-            f"{command('cluster', 'remove-voter', lagging[0])}.",
+            f"{named('Voter', lagging)} {'is' if len(lagging) == 1 else 'are'} not replicating "
+            "the metadata log, so the quorum can tolerate fewer failures.",
+            f"If the voter is down, start the node. {_ON_ITS_MACHINE} If the voter is permanently "
+            f"gone, remove it with {command('cluster', 'remove-voter', lagging[0])}. If its disk "
+            "was replaced, remove it and then add it again with `minikafka cluster add-voter "
+            "--node-config server.properties`.",
             _texts(lagging),
         )
     for broker_id, path in health.failed_log_dirs:
         yield Finding(
             "directory-offline",
             f"The log directory {path} of broker {broker_id} is offline.",
-            "Check that its disk is mounted, writable and not full, and restart the broker.",
+            "Check that the disk is mounted, writable and not full, and then restart the broker.",
             (path,),
         )
 
 
 def _internal_topics(state: ClusterState) -> Iterator[Finding]:
     count = len(_live_brokers(state) | _hidden_brokers(state))
-    there = f"{counted(count, 'broker')} {'is' if count == 1 else 'are'} up"
+    there = f"only {counted(count, 'broker')} {'is' if count == 1 else 'are'} running"
     for key, (topic, users) in INTERNAL_TOPICS.items():
         factor = _largest(state, key)
         if topic in state.health.topics or factor <= count:
@@ -145,7 +150,7 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
             remedy = "Start the brokers that are down."
         yield Finding(
             "internal-topic-replicas",
-            f"{key} is {factor} and {there}, so {topic} cannot be created: {users} wait for ever.",
+            f"{key} is {factor} but {there}, so {topic} cannot be created and {users} do not work.",
             remedy,
             (key,),
             is_note=not is_missed,
@@ -153,7 +158,8 @@ def _internal_topics(state: ClusterState) -> Iterator[Finding]:
     if (factor := _largest(state, DEFAULT_FACTOR)) > max(count, len(state.health.overview.brokers)):
         yield Finding(
             "default-replicas",
-            f"{DEFAULT_FACTOR} is {factor} and {there}: topics cannot be created with the default.",
+            f"{DEFAULT_FACTOR} is {factor} but {there}, so topics cannot be created with the "
+            "default replication factor.",
             f"Set {DEFAULT_FACTOR}={count} in server.properties and restart, or add brokers.",
             (DEFAULT_FACTOR,),
         )
@@ -176,19 +182,21 @@ def _offline(state: ClusterState) -> Iterator[Finding]:
         holders = sorted({_partition(state, place).replicas[0] for place in alone})
         yield Finding(
             "only-replica-away",
-            f"There is no leader for {named('partition', partition_names(alone))}: the topic was "
-            f"made with one replica (replication factor 1), on {named('broker', holders)}.",
-            f"Bring that broker and its disk back, then add replicas: "
-            f"{_more_replicas(state, alone[0].topic)}. For new topics set {DEFAULT_FACTOR}.",
+            f"There is no leader for {named('partition', partition_names(alone))}, because the "
+            "topic was created with only one replica (replication factor 1), on "
+            f"{named('broker', holders)}.",
+            "Restart that broker with its disk, then add replicas with "
+            f"{_more_replicas(state, alone[0].topic)}. For new topics, set {DEFAULT_FACTOR}.",
             partition_names(alone),
         )
     if others := sorted(set(offline) - set(alone)):
         yield Finding(
             "no-leader",
-            f"There is no leader for {named('partition', partition_names(others))}: no replica "
-            "that was in sync is up.",
-            "Start the broker that led last. If it is lost, give up the records that only it had: "
-            f"{command('partitions', 'elect', others[0].topic, '--unclean')}.",
+            f"There is no leader for {named('partition', partition_names(others))}, because none "
+            "of the in-sync replicas is running.",
+            "Start the broker that was the last leader. If that broker is permanently gone, run "
+            f"{command('partitions', 'elect', others[0].topic, '--unclean')}, which loses the "
+            "records that only that broker had.",
             partition_names(others),
         )
 
@@ -206,22 +214,25 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
     refusing = set(health.under_min_isr) - set(health.offline)
     if brittle:
         name = next((each.topic for each in sorted(refusing) if each.topic in brittle), None)
-        when = "now that a broker is away" if name else "as soon as one broker is away"
+        when = (
+            "now that a broker is unavailable" if name else "as soon as one broker is unavailable"
+        )
         name = name or next(iter(brittle))
         yield Finding(
             "min-isr-is-all-replicas",
-            f"In {named('topic', brittle)} {MIN_ISR} asks for all replicas: writes with acks=all "
+            f"In {named('topic', brittle)}, {MIN_ISR} requires all replicas. Writes with acks=all "
             f"fail with NOT_ENOUGH_REPLICAS {when}.",
-            f"Keep it one below the number of replicas: "
+            f"Set {MIN_ISR} to one less than the replication factor: "
             f"{set_config(name, MIN_ISR, brittle[name] - 1)}.",
             tuple(brittle),
         )
     if names := partition_names(place for place in refusing if place.topic not in brittle):
         yield Finding(
             "under-min-isr",
-            f"Fewer replicas than {MIN_ISR} are in sync in {named('partition', names)}: writes "
-            "with acks=all fail with NOT_ENOUGH_REPLICAS.",
-            f"Bring the missing brokers back; {command('cluster', 'health')} lists the partitions.",
+            f"The ISR is smaller than {MIN_ISR} in {named('partition', names)}. Writes with "
+            "acks=all fail with NOT_ENOUGH_REPLICAS.",
+            f"Restart the missing brokers. Run {command('cluster', 'health')} to list the "
+            "partitions.",
             names,
         )
     short = set(health.under_replicated) - refusing - {*health.offline, *health.reassigning}
@@ -232,8 +243,8 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
             "under-replicated",
             f"The replicas on {named('broker', missing)} are out of sync in "
             f"{named('partition', partition_names(short))}.",
-            "A broker that has just started catches up by itself. If it stays so, check that the "
-            "brokers reach each other at their advertised.listeners.",
+            "A broker that has just started catches up automatically. If the problem persists, "
+            "check that the brokers can reach each other at their advertised.listeners.",
             partition_names(short),
         )
 
@@ -248,9 +259,9 @@ def _single_replicas(state: ClusterState) -> Iterator[Finding]:
     if single and len(state.health.overview.brokers) > 1:
         yield Finding(
             "one-replica",
-            f"There is only one replica (replication factor 1) of {named('topic', single)}: no "
-            "leader while its broker is away.",
-            f"Add replicas: {_more_replicas(state, single[0])}. For new topics set "
+            f"There is only one replica (replication factor 1) of {named('topic', single)}. A "
+            "partition with one replica is offline whenever its broker is down.",
+            f"Add replicas with {_more_replicas(state, single[0])}. For new topics, set "
             f"{DEFAULT_FACTOR}.",
             tuple(single),
             is_note=True,
@@ -262,9 +273,10 @@ def _throttles(state: ClusterState) -> Iterator[Finding]:
     if names := partition_names(throttled.difference(state.health.reassigning)):
         yield Finding(
             "throttle-left",
-            f"Replication is throttled in {named('partition', names)}, where nothing moves: a "
-            "follower that has fallen behind catches up slowly.",
-            "If a reassignment has left that, `minikafka partitions moves --wait` removes it.",
+            f"Replication is throttled in {named('partition', names)}, although no reassignment "
+            "is running. A follower that falls behind will catch up slowly.",
+            "If the throttle is left over from a reassignment, remove it with `minikafka "
+            "partitions moves --wait`.",
             names,
             is_note=True,
         )
@@ -280,9 +292,9 @@ def _features(state: ClusterState) -> Iterator[Finding]:
         upgrade = command("cluster", "features", "--upgrade", *(f"{name}=1" for name in off))
         yield Finding(
             "feature-off",
-            f"The cluster refuses {some(_FEATURES[name][1] for name in off)}: it has "
-            f"{named('feature', off)} switched off.",
-            f"When all nodes run a version that has it: {upgrade}.",
+            f"The cluster rejects {some(_FEATURES[name][1] for name in off)}, because it has "
+            f"{named('feature', off)} disabled.",
+            f"Once all nodes run a version that supports the feature, enable it with {upgrade}.",
             tuple(off),
             is_note=not any(_FEATURES[name][0] in state.group_types for name in off),
         )

@@ -100,15 +100,16 @@ def _clock(state: ClusterState) -> Iterator[Finding]:
     ahead_ms, node_id = state.clock_ahead_ms, state.health.overview.controller_id
     if abs(ahead_ms) > _MINUTE_MS:
         effect = (
-            "it deletes records and committed offsets that much too early"
+            "The node deletes records and committed offsets too early by that amount"
             if ahead_ms > 0
-            else "beyond message.timestamp.after.max.ms it refuses records with INVALID_TIMESTAMP"
+            else "If the difference exceeds message.timestamp.after.max.ms, the node rejects "
+            "records with INVALID_TIMESTAMP"
         )
         yield Finding(
             "clock",
             f"The clock of node {node_id} is {duration(abs(ahead_ms))} "
-            f"{'ahead of' if ahead_ms > 0 else 'behind'} this machine's: {effect}.",
-            "Compare `date -u` on both, and keep the one that is wrong right by NTP.",
+            f"{'ahead of' if ahead_ms > 0 else 'behind'} this machine's clock. {effect}.",
+            "Compare `date -u` on both machines, and synchronize the wrong clock with NTP.",
             (str(node_id),),
         )
 
@@ -124,11 +125,12 @@ def _full_disks(state: ClusterState) -> Iterator[Finding]:
             largest = some(f"{topic}: {size(count)}" for topic, count in sizes.most_common(3))
             yield Finding(
                 "disk-full",
-                f"The disk of {each.path} on broker {broker_id} has {size(each.usable_bytes)} left "
-                f"of {size(each.total_bytes)}; partitions take {size(sizes.total())}.",
-                f"Lower retention.ms or retention.bytes of the largest topics ({largest}). "
-                "Directories that end in -stray are never deleted and not counted here: "
-                "`minikafka doctor server.properties` on that machine lists them.",
+                f"The disk of {each.path} on broker {broker_id} has only "
+                f"{size(each.usable_bytes)} free out of {size(each.total_bytes)}. Partitions use "
+                f"{size(sizes.total())}.",
+                f"Lower retention.ms or retention.bytes for the largest topics ({largest}). "
+                "Directories that end in -stray are never deleted and are not counted here. To "
+                "list them, run `minikafka doctor server.properties` on that machine.",
                 (each.path,),
             )
 
@@ -157,11 +159,12 @@ def _limits_per_partition(
         share = topic.retention_bytes // topic.partition_count
         yield Finding(
             "retention-bytes-per-partition",
-            f"retention.bytes is per partition: topic {topic.name} may keep "
-            f"{topic.partition_count} × {size(topic.retention_bytes)}"
-            f"{', more than its disk takes' if too_large else ''}, and holds "
-            f"{size(sum(topic.partition_bytes))}.",
-            "If the limit was meant for the whole topic, divide it: "
+            f"retention.bytes applies per partition, so topic {topic.name} may keep "
+            f"{topic.partition_count} × "
+            f"{size(topic.retention_bytes)}"
+            f"{', which is more than its disk can hold' if too_large else ''}. "
+            f"It currently holds {size(sum(topic.partition_bytes))}.",
+            "If the limit was meant for the whole topic, divide it by the number of partitions: "
             f"{set_config(topic.name, 'retention.bytes', share)}.",
             tuple(found),
             is_note=not (too_large or is_disk_full),
@@ -186,10 +189,10 @@ def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
         smaller = max(topic.retention_bytes // 4, _SEGMENT_BYTES_MIN)
         yield Finding(
             "open-segment-stays",
-            f"In {named('topic', found)} a partition holds far more than retention.bytes "
-            f"({size(max(topic.partition_bytes))} for {size(topic.retention_bytes)}): the open "
-            f"segment is never deleted, and segment.bytes is {size(topic.segment_bytes)}.",
-            f"Close segments sooner: {set_config(topic.name, 'segment.bytes', smaller)}.",
+            f"In {named('topic', found)}, a partition holds far more than retention.bytes "
+            f"({size(max(topic.partition_bytes))} instead of {size(topic.retention_bytes)}). The "
+            f"active segment is never deleted, and segment.bytes is {size(topic.segment_bytes)}.",
+            f"Roll segments sooner with {set_config(topic.name, 'segment.bytes', smaller)}.",
             tuple(found),
         )
     if found := _where(topics, outlived):
@@ -197,10 +200,11 @@ def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
         age_ms = now_ms - min(each.first_ms for each in topic.times)
         yield Finding(
             "open-segment-stays",
-            f"In {named('topic', found)} records are far older than retention.ms "
-            f"({duration(age_ms)} for {duration(topic.retention_ms)}): a segment stays as long as "
-            f"its newest record, and segment.ms is {duration(topic.segment_ms)}.",
-            f"Close segments sooner: {set_config(topic.name, 'segment.ms', topic.retention_ms)}.",
+            f"In {named('topic', found)}, records are far older than retention.ms "
+            f"({duration(age_ms)} instead of {duration(topic.retention_ms)}). A segment is kept "
+            f"until its newest record expires, and segment.ms is {duration(topic.segment_ms)}.",
+            "Roll segments sooner with "
+            f"{set_config(topic.name, 'segment.ms', topic.retention_ms)}.",
             tuple(found),
         )
 
@@ -213,7 +217,7 @@ def _unit(timestamp: int, now_ms: int) -> str:
     """Return a hint if a timestamp appears to use the wrong unit, or else an empty string."""
     for per_ms, name in ((0.001, "seconds"), (1000, "microseconds"), (1_000_000, "nanoseconds")):
         if 0.5 < timestamp / per_ms / now_ms < 2:
-            return f"; {timestamp} looks like {name}, not milliseconds"
+            return f". The timestamp {timestamp} looks like {name}, not milliseconds"
     return ""
 
 
@@ -224,12 +228,12 @@ def _future_times(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
         largest_ms = _largest_ms(topic)
         yield Finding(
             "future-timestamps",
-            f"In {named('topic', found)} records have timestamps {duration(largest_ms - now_ms)} "
-            "in the future, and retention.ms deletes nothing from there on until then"
-            f"{_unit(largest_ms, now_ms)}.",
-            "Mend the producer's clock or unit, or let the broker stamp records: "
-            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}. Those that are there go by "
-            "retention.bytes, or by `minikafka topics delete-records`.",
+            f"In {named('topic', found)}, records have timestamps {duration(largest_ms - now_ms)} "
+            "in the future. Until that time, retention.ms deletes neither these records nor "
+            f"later ones{_unit(largest_ms, now_ms)}.",
+            "Fix the producer's clock or time unit, or let the broker set the timestamps with "
+            f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}. Remove the existing records with "
+            "retention.bytes or `minikafka topics delete-records`.",
             tuple(found),
         )
 
@@ -247,12 +251,12 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
         topic = _first(found)
         yield Finding(
             "expired-timestamps",
-            f"In {named('topic', found)} even the newest records have timestamps "
-            f"{duration(now_ms - oldest_ms(topic))} old, more than retention.ms "
-            f"({duration(topic.retention_ms)}): they vanish within minutes of being written"
-            f"{_unit(oldest_ms(topic), now_ms)}.",
+            f"In {named('topic', found)}, even the newest records have timestamps that are "
+            f"{duration(now_ms - oldest_ms(topic))} old, which exceeds retention.ms "
+            f"({duration(topic.retention_ms)}). Such records are deleted within minutes of being "
+            f"written{_unit(oldest_ms(topic), now_ms)}.",
             "Check the producer's timestamps and the clocks. To keep old records, raise "
-            f"retention.ms or let the broker stamp them: "
+            "retention.ms or let the broker set the timestamps with "
             f"{set_config(topic.name, *_BY_BROKERS_CLOCK)}.",
             tuple(found),
         )
@@ -265,9 +269,9 @@ def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:
         yield Finding(
             "all-records-deleted",
             f"All records of {named('topic', found)} have been deleted.",
-            f"If that came sooner than retention.ms ({duration(topic.retention_ms)}), their "
-            "timestamps were older than that or a broker's clock is ahead. Write one and look at "
-            f"its timestamp: {command('consume', topic.name, '--json')}.",
+            f"If this happened sooner than retention.ms ({duration(topic.retention_ms)}), the "
+            "records had old timestamps or a broker's clock is ahead. Produce a record and check "
+            f"its timestamp with {command('consume', topic.name, '--json')}.",
             tuple(found),
             is_note=True,
         )

@@ -11,93 +11,85 @@ from typing import Final
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import named, some
 from minikafka.doctor.observations import ANOTHER_NODE, Obstacle, Visit, Way
+from minikafka.wording import with_setting_names
 
 _HUGE_REQUESTS: Final = (
-    "A broker that logs a request of 1195725856 bytes was spoken to in HTTP, one of about "
-    "369295617 bytes in TLS."
+    "If a broker logs a request size of 1195725856 bytes, it received HTTP. A size of about "
+    "369295617 bytes means that it received TLS."
 )
 _OBSTACLES: Final = {
     Obstacle.UNKNOWN_NAME: (
-        "the host name cannot be resolved here ({detail})",
-        "Check its spelling. The name of a container or pod is known only inside its network.",
+        "the host name cannot be resolved from this machine ({detail})",
+        "Check the spelling of the host name. The name of a container or pod resolves only "
+        "inside its network.",
     ),
     Obstacle.REFUSED: (
-        "nothing listens (connection refused)",
-        "Check that the broker runs, that `listeners` has this port on this interface, and that a "
-        "container publishes it. A broker keeps its port closed until a majority of the voters is "
-        "up: run `minikafka doctor server.properties` on its machine.",
+        "nothing is listening (connection refused)",
+        "Check that the broker is running, that `listeners` includes this port and interface, "
+        "and that the port is published if the broker runs in a container. A broker keeps its "
+        "port closed until a majority of the voters is available. For details, run `minikafka "
+        "doctor server.properties` on its machine.",
     ),
     Obstacle.UNREACHABLE: (
-        "no connection comes about ({detail})",
-        "Check the address, that the machine is up, and the firewalls on the way.",
+        "a connection cannot be established ({detail})",
+        "Check the address, that the machine is running, and any firewalls in between.",
     ),
     Obstacle.SILENT: (
-        "connections are accepted but nothing answers",
-        "The broker is frozen or overloaded, has no file descriptors left, or still waits for a "
-        "majority of the voters: run `minikafka doctor server.properties` on its machine.",
+        "connections are accepted but requests get no response",
+        "The broker is frozen, overloaded, out of file descriptors, or still waiting for a "
+        "majority of the voters. Run `minikafka doctor server.properties` on its machine.",
     ),
     Obstacle.CLOSED: (
-        "connections are closed at once",
-        "A proxy or a container's published port may lead nowhere, or the broker is at its limit "
-        "of connections (max.connections, max.connections.per.ip) or of open files: run "
-        "`minikafka doctor server.properties` on its machine.",
+        "connections are closed immediately",
+        "A proxy or a container's published port may have no broker behind it, or the broker has "
+        "reached its limit of connections (max.connections, max.connections.per.ip) or open "
+        "files. Run `minikafka doctor server.properties` on its machine.",
     ),
     Obstacle.WEB_SERVER: (
-        "a web server answers (HTTP), not a broker",
-        "Take a port from the broker's `listeners`, not that of a console, registry or exporter.",
+        "an HTTP server responds instead of a broker",
+        "Use a port from the broker's `listeners`, not the port of a console, schema registry or "
+        "metrics exporter.",
     ),
     Obstacle.NOT_KAFKA: (
-        "something else than a broker answers ({detail})",
-        "Take a port from the broker's `listeners`.",
+        "a program other than a broker responds ({detail})",
+        "Use a port from the broker's `listeners`.",
     ),
     Obstacle.WANTS_TLS: (
-        "the listener speaks TLS and the client does not",
-        "Set security.protocol=SSL or SASL_SSL in the client, and ssl.ca.location if the "
-        "certificate is from an authority of your own.",
+        "the listener requires TLS but the client does not use it",
+        "Set security.protocol=SSL or SASL_SSL in the client. If the certificate was issued by a "
+        "private certificate authority, also set ssl.ca.location.",
     ),
     Obstacle.WANTS_NO_TLS: (
-        "the client speaks TLS and the listener is plain",
-        "Set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client, or take the port of a "
-        f"listener with TLS. {_HUGE_REQUESTS}",
+        "the client uses TLS but the listener does not",
+        "Set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client, or use the port of a "
+        f"TLS listener. {_HUGE_REQUESTS}",
     ),
     Obstacle.TLS_FAILED: (
-        "TLS fails: {detail}",
-        "Mend the client's ssl.* settings, or the listener's key store and trust store.",
+        "the TLS connection fails: {detail}",
+        "Fix the client's ssl.* settings, or the listener's key store and trust store.",
     ),
     Obstacle.WANTS_LOGIN: (
-        "the listener wants a SASL login by {detail}",
+        "the listener requires SASL authentication with {detail}",
         "Set security.protocol=SASL_SSL (SASL_PLAINTEXT without TLS), sasl.mechanism, "
         "sasl.username and sasl.password in the client.",
     ),
     Obstacle.LOGIN_FAILED: (
-        "the login fails: {detail}",
-        "Mend the client's sasl.* settings; `minikafka users list` shows who has a SCRAM password.",
+        "authentication fails: {detail}",
+        "Fix the client's sasl.* settings. Run `minikafka users list` to see which users have a "
+        "SCRAM password.",
     ),
 }
-_SETTING_OF_ARGUMENT: Final = {
-    "ssl_cafile": "ssl.ca.location",
-    "ssl_certfile": "ssl.certificate.location",
-    "ssl_check_hostname": "ssl.endpoint.identification.algorithm",
-    "security_protocol": "security.protocol",
-    "sasl_mechanism": "sasl.mechanism",
-    "sasl_username": "sasl.username",
-    "sasl_password": "sasl.password",
-    "sasl_token_provider": "sasl.oauthbearer.token.endpoint.url",
-}
 _ADVERTISE: Final = (
-    "Set advertised.listeners of broker {} to the host and port by which clients reach that very "
-    "broker, such as a container's published port, and restart it. Clients inside and outside of "
-    "a network need a listener each."
+    "Set advertised.listeners of broker {} to the host and port at which clients can reach that "
+    "specific broker, such as a container's published port, and restart the broker. Clients "
+    "inside and outside a private network need separate listeners."
 )
 
 
 def obstacle_text(visit: Visit) -> str:
     """Describe why a connection attempt failed, as a clause for use in a finding."""
-    assert visit.obstacle is not None, "asked only of a visit that failed"
-    detail = visit.detail
-    for argument, setting in _SETTING_OF_ARGUMENT.items():
-        detail = detail.replace(argument, setting)
-    return _OBSTACLES[visit.obstacle][0].format(detail=detail)
+    assert visit.obstacle is not None, "only a failed probe has an obstacle to describe"
+    return _OBSTACLES[visit.obstacle][0].format(detail=with_setting_names(visit.detail))
 
 
 def judge_way(way: Way) -> Iterator[Finding]:
@@ -133,8 +125,8 @@ def unseen_on_way(way: Way) -> Iterator[str]:
     unknown = [id_ for id_, visit in reached_brokers(way).items() if visit.node_id is None]
     if unknown and len(way.advertised) > 1:
         yield (
-            "whether the broker at each advertised address is the one advertised: that takes "
-            "DescribeConfigs on the cluster."
+            "whether each advertised address leads to the right broker: this check requires the "
+            "DescribeConfigs permission on the cluster."
         )
 
 
@@ -142,9 +134,9 @@ def web_address(text: str) -> Finding:
     """Return the finding for a bootstrap address that was given as an HTTP URL."""
     return Finding(
         "http-address",
-        f"{text} is an address for HTTP, which brokers do not speak: they close such connections.",
-        "Give Kafka's clients HOST:PORT, and point no browser, curl, health check or scraper at "
-        f"that port. {_HUGE_REQUESTS}",
+        f"{text} is an HTTP address. Brokers do not support HTTP and close such connections.",
+        "Give Kafka clients the address as HOST:PORT, and do not point a browser, curl, a health "
+        f"check or a metrics scraper at that port. {_HUGE_REQUESTS}",
         (text,),
     )
 
@@ -157,21 +149,21 @@ def _judge_bootstrap(visit: Visit) -> Iterator[Finding]:
     at = (str(visit.address),)
     if visit.obstacle is not None:
         code = visit.obstacle.name.lower().replace("_", "-")
-        problem = f"At {visit.address} {obstacle_text(visit)}."
+        problem = f"At {visit.address}, {obstacle_text(visit)}."
         yield Finding(code, problem, _OBSTACLES[visit.obstacle][1], at)
     elif visit.is_controller:
         yield Finding(
             "controller-port",
-            f"{visit.address} is a controller's listener, which serves no clients.",
-            "Take the port of a listener that is not in controller.listener.names.",
+            f"{visit.address} is a controller listener, which does not serve clients.",
+            "Use the port of a listener that is not in controller.listener.names.",
             at,
         )
     elif not visit.nodes:
         yield Finding(
             "no-brokers",
-            f"The broker at {visit.address} names no broker that clients could use.",
-            "It is starting or fenced, or has no entry for this listener in advertised.listeners: "
-            "run `minikafka doctor server.properties` on its machine.",
+            f"The broker at {visit.address} does not advertise any brokers to clients.",
+            "The broker is starting, is fenced, or has no entry for this listener in "
+            "advertised.listeners. Run `minikafka doctor server.properties` on its machine.",
             at,
         )
 
@@ -183,18 +175,24 @@ def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Findin
     if visit.obstacle is not None:
         alive_at = [each.address for each in entered if each.node_id == broker_id]
         if alive_at or len(way.advertised) == 1:
-            remedy += f" It answers at {(alive_at or [entered[0].address])[0]}."
+            remedy += f" The broker responds at {(alive_at or [entered[0].address])[0]}."
         elif visit.obstacle is Obstacle.SILENT:
-            remedy = f"{_OBSTACLES[Obstacle.SILENT][1]} If it is well: {remedy}"
+            remedy = (
+                f"{_OBSTACLES[Obstacle.SILENT][1]} If the broker is healthy, its advertised "
+                f"address is wrong. {remedy}"
+            )
         else:
-            remedy = f"{remedy} Or that broker has just stopped or hangs: then start it again."
-        effect = "topics can be listed, but producing and consuming hang"
-        problem = f"{told}, where {obstacle_text(visit)}: {effect}."
+            remedy = (
+                f"{remedy} If the address is correct, the broker has just stopped or is frozen, "
+                "so restart it."
+            )
+        effect = "Clients can list topics, but producing and consuming hang"
+        problem = f"{told}, where {obstacle_text(visit)}. {effect}."
         yield Finding("advertised-unreachable", problem, remedy, at)
     elif (stranger := _stranger(way, broker_id, visit)) is not None:
         yield Finding("advertised-elsewhere", f"{told}, but {stranger}.", remedy, at)
     elif _means_own_machine(visit.address.host) and not entered[0].is_loopback:
-        problem = f"{told}, which leads clients on other machines to themselves."
+        problem = f"{told}, so clients on other machines try to connect to their own machine."
         yield Finding("advertised-loopback", problem, remedy, at)
 
 
@@ -203,13 +201,13 @@ def _stranger(way: Way, broker_id: int, visit: Visit) -> str | None:
     broker.
     """
     if visit.is_controller:
-        return "that is a controller's listener"
+        return "that address is a controller listener"
     if visit.cluster_id != entrances(way)[0].cluster_id:
-        return f"a broker of another cluster answers there ({visit.cluster_id})"
+        return f"a broker of another cluster responds there ({visit.cluster_id})"
     if visit.node_id == ANOTHER_NODE:
-        return "another broker answers there"
+        return "another broker responds there"
     if visit.node_id is not None:
-        return None if visit.node_id == broker_id else f"broker {visit.node_id} answers there"
+        return None if visit.node_id == broker_id else f"broker {visit.node_id} responds there"
     sharing = [id_ for id_, each in way.advertised.items() if each.address == visit.address]
     sharing.remove(broker_id)
     return f"that is also the address of {named('broker', sharing)}" if sharing else None
@@ -223,12 +221,13 @@ def _means_own_machine(host: str) -> bool:
 
 
 def _several_clusters(entered: Sequence[Visit]) -> Finding:
-    clusters = some(f"{each.address} of {each.cluster_id}" for each in entered)
+    clusters = some(f"{each.address} (cluster {each.cluster_id})" for each in entered)
     return Finding(
         "several-clusters",
-        f"The bootstrap addresses are of different clusters: {clusters}.",
-        "Give a client the addresses of one cluster. If they are meant to be one, some were "
-        "formatted with another cluster id: run `minikafka doctor server.properties` on each.",
+        f"The bootstrap addresses belong to different clusters: {clusters}.",
+        "Give a client the addresses of only one cluster. If these nodes should form one "
+        "cluster, some were formatted with a different cluster id. Run `minikafka doctor "
+        "server.properties` on each node.",
         tuple(str(each.address) for each in entered),
     )
 
@@ -243,10 +242,10 @@ def judge_topic_lists(visits: Iterable[Visit], cluster_id: str | None) -> Iterat
         topics = sorted(frozenset[str]().union(*lacking.values()))
         yield Finding(
             "topics-differ",
-            f"The brokers do not have the same topics: {named('topic', topics)} cannot be seen "
-            f"at {some(places)}.",
-            "A broker is cut off from the controller, or empty voters were a majority and elected "
-            "each other after nodes were added or replaced. Delete no directory, and run "
-            "`minikafka doctor server.properties` on each node.",
+            f"The brokers report different sets of topics. {named('Topic', topics)} cannot be "
+            f"seen at {some(places)}.",
+            "A broker cannot reach the controller, or voters with empty logs formed a majority "
+            "after nodes were added or replaced. Do not delete any directories. Run `minikafka "
+            "doctor server.properties` on each node.",
             tuple(topics),
         )

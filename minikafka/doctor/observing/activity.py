@@ -53,7 +53,9 @@ async def observe_activity(
     watched = [name for name in looks if is_worth_watching(looks[name])]
     unwatched = [name for name in watched[_WATCHED_MAX:] if looks[name][0].group.members]
     if unwatched:
-        survey.miss("groups that are behind", f"{len(unwatched)} more than could be watched")
+        survey.miss(
+            "lagging groups", f"{len(unwatched)} groups were skipped because too many are lagging"
+        )
     for name in unwatched:
         del looks[name]
     del watched[_WATCHED_MAX:]
@@ -82,7 +84,11 @@ def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
     ones.
     """
     if len(groups) > _GROUPS_MAX:
-        survey.miss("groups", f"only {_GROUPS_MAX} of {len(groups)}, those with members first")
+        survey.miss(
+            "groups",
+            f"only {_GROUPS_MAX} of {len(groups)} were checked, starting with those that have "
+            "members",
+        )
     ordered = sorted(groups, key=lambda each: {"Stable": 1, "Empty": 2}.get(each.state, 0))
     return [each.group_id for each in ordered[:_GROUPS_MAX]]
 
@@ -106,7 +112,9 @@ async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
     topics = await describe_topics(survey)
     places = partitions_of({name: each for name, each in topics.items() if not each.is_internal})
     if len(places) > _PARTITIONS_MAX:
-        survey.miss("open transactions", f"only in the first {_PARTITIONS_MAX} partitions")
+        survey.miss(
+            "open transactions", f"only the first {_PARTITIONS_MAX} partitions were checked"
+        )
     # Read the high watermark first, so that a record that arrives in between is not mistaken for an
     # open transaction.
     ends = await _offsets(survey, places[:_PARTITIONS_MAX], read_committed=False)

@@ -115,7 +115,9 @@ def _largest_topics(
     refusing = [place.topic for place in health.under_min_isr]
     names = list(dict.fromkeys((*refusing, *by_size, *health.topics)))
     if len(names) > _TOPICS_MAX:
-        survey.miss("settings and timestamps", f"only of the {_TOPICS_MAX} largest topics")
+        survey.miss(
+            "settings and timestamps", f"only the {_TOPICS_MAX} largest topics were checked"
+        )
     return names[:_TOPICS_MAX]
 
 
@@ -129,7 +131,9 @@ async def _record_times(
     offline = set(health.offline)
     places = [place for place in partitions_of(topics) if place not in offline]
     if len(places) > _PARTITIONS_MAX:
-        survey.miss("timestamps", f"only of {_PARTITIONS_MAX} partitions of the largest topics")
+        survey.miss(
+            "timestamps", f"only {_PARTITIONS_MAX} partitions of the largest topics were checked"
+        )
     largest = await offsets_at(survey, places[:_PARTITIONS_MAX], MAX_TIMESTAMP)
     stamped = {place for place, found in largest.items() if found.timestamp_ms >= 0}
     first = await offsets_at(survey, stamped, 0)

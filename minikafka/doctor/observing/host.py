@@ -129,9 +129,9 @@ def _directory(path: Path, user: User) -> Directory:
         usable_bytes=space.f_bavail * space.f_frsize,
     )
     if link := next(filter(_leads_nowhere, (path, *path.parents)), None):
-        return found._replace(damage=f"{link} is a link to {link.readlink()}, which is not there")
+        return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")
     if not there.is_dir():
-        return found._replace(damage=f"{there} is no directory")
+        return found._replace(damage=f"{there} is not a directory")
     forbidden = [each for each in reversed(there.parents) if not user.may(each, os.X_OK)]
     if not user.may(there, _FULL_ACCESS):
         forbidden.append(there)

@@ -154,7 +154,7 @@ async def knock(address: Address, timeout_s: float) -> Visit:
 
 
 def _reason(error: Exception, timeout_s: float) -> str:
-    return getattr(error, "strerror", None) or str(error) or f"no answer in {timeout_s:g} s"
+    return getattr(error, "strerror", None) or str(error) or f"no response within {timeout_s:g} s"
 
 
 async def _ask_about_cluster(channel: Channel, visit: Visit, timeout_s: float) -> Visit:

@@ -135,7 +135,8 @@ async def test_fault_10_each_record_is_decoded_or_falls_back_alone(shared_broker
     assert "her-secret" not in json.dumps(found)
     good, broken, unknown, protobuf, plain = (each["value"] for each in found)
     assert (json.loads(good["text"]), good["as"]) == ({"id": 2**62 + 1}, "Avro, schema 1")
-    assert (broken["as"], broken["note"][:25]) == ("hex", "Not decoded with schema 1")
+    assert broken["as"] == "hex"
+    assert broken["note"].startswith("The data could not be decoded with schema 1")
     assert (unknown["as"], "not found" in unknown["note"]) == ("hex", True)
     assert json.loads(protobuf["text"]) == {"1": 7, "2": "hi"}
     assert (plain["text"], plain["note"]) == ("plain", "")
@@ -176,7 +177,7 @@ def test_fault_12_binary_keys_and_repeated_headers(console, topic):
     assert record["key"]["text"] == "-9007199254740993"
     assert (record["value"]["text"], record["value"]["note"]) == (
         "00 ff",
-        "Not int32: it has 2 bytes.",
+        "The data is not a valid int32, because it has 2 bytes.",
     )
     assert [(key, value["text"]) for key, value in record["headers"]] == [("a", "1"), ("a", "2=3")]
 

@@ -27,7 +27,7 @@ def test_a_topic_is_made_grown_and_deleted_only_when_confirmed(console, topic, p
 
     console.until(lambda view: figures(view) == (14, 2, "3", "3"), "topic", name=name)
     console.until(lambda sizes: int(sizes[0][1] or 0) > 0, "topics/sizes", name=name)
-    with pytest.raises(Refused, match="not the topic's name"):
+    with pytest.raises(Refused, match="does not match the topic's name"):
         console.post("topic/delete", name=name, confirm="yes")
     console.post("topic/delete", name=name, confirm=name)
     console.until(lambda topics: topics["total"] == 0, "topics", filter=name)
@@ -102,7 +102,7 @@ def test_a_rebalance_is_told_step_by_step(console, topic, shared_broker, protoco
             view = console.until(owns(1, 1), "group", id=name)
     steps = [each["text"].split(f" {name}-")[0] for each in reversed(view["timeline"])]
     told = [each for each in steps if not each.startswith("The group is")]
-    assert told[-3:] == ["Joined: second.", "first gave up", "second was given"]
+    assert told[-3:] == ["Joined: second.", "first released", "second was assigned"]
 
 
 def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, producer):

@@ -52,7 +52,7 @@ def test_faults_1_and_20_a_dead_controller_is_marked_and_the_rest_is_shown(three
         assert (topic["rows"][0]["leader"], topic["rows"][0]["highWatermark"]) == (-1, None)
         assert "No leader for alone-0." in {each["text"] for each in topic["timeline"]}
         records = watching.until(lambda page: len(page["records"]) == 2, "records", name="alone")
-        assert records["missing"] == ["alone-0: left out, as no leader answers."]
+        assert records["missing"] == ["alone-0: skipped because no leader responded."]
         watching.until(lambda health: health["findings"], "health")
 
 

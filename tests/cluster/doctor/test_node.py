@@ -124,7 +124,7 @@ async def test_a_node_that_waits_for_a_majority(tmp_path: Path) -> None:
     with ExitStack() as stack:
         stack.callback(node.kill)
         report = await until_found(lambda: examine_at_home(node, 1), "no-majority")
-    assert f"voter 1 at {down} is of no use, for nothing listens" in report.summary
+    assert f"voter 1 at {down} is unavailable because nothing is listening" in report.summary
     assert "cannot be resolved" in report.summary
 
 
@@ -140,5 +140,5 @@ async def test_few_descriptors_and_leaked_connections(own_broker: RunningBroker)
         with own_broker.connect() as last:
             last.api_versions()  # all before it have been accepted
         finding = found(await examine_at_home(own_broker), "open-files")
-    assert "of them connections" in finding.problem
+    assert "of them are connections" in finding.problem
     assert "max.connections.per.ip" in finding.remedy

@@ -62,7 +62,7 @@ async def test_internal_topics_that_want_three_brokers(tmp_path: Path) -> None:
         report = await examine(alone.bootstrap)
     assert [each.subjects for each in report.findings] == [(key,) for key in settings]
     assert "offsets.topic.replication.factor=1" in report.findings[0].remedy
-    assert report.summary.endswith("consumer groups wait for ever (and 2 more).")
+    assert report.summary.endswith("consumer groups do not work (and 2 more problems).")
 
 
 @pytest.mark.parametrize(
@@ -194,7 +194,7 @@ async def test_groups_that_stand_among_one_that_works(broker: RunningBroker, adm
 
         report = await until_found(consult, "open-transaction", "rebalancing", "group-stands")
     assert len(report.findings) == 3
-    assert "forgetful holds back consumers with read_committed (group held)" in report.summary
+    assert "forgetful blocks consumers with read_committed (group held)" in report.summary
     assert found(report, "rebalancing").subjects == ("slow",)
     assert "max.poll.interval.ms" in found(report, "rebalancing").remedy
     assert "`minikafka groups describe 'stuck $(x)'`" in found(report, "group-stands").remedy
@@ -228,6 +228,6 @@ async def test_a_queue_that_stands_and_a_streams_group_without_its_topic(
 
         report = await until_found(consult, "queue-stands", "streams-group-not-ready")
     assert (
-        "workers has workers and a backlog of 20 records" in found(report, "queue-stands").problem
+        "workers has members and a backlog of 20 records" in found(report, "queue-stands").problem
     )
     assert found(report, "streams-group-not-ready").subjects == ("counting",)

@@ -84,8 +84,10 @@ async def test_nothing_is_found_on_a_secured_broker_whatever_the_rights(node: Li
             [Acl(AclResourceType.TOPIC, "orders", "User:alice", AclOperation.READ)]
         )
     report = await examine(node.at["LOGIN"], **node.login("alice"))
-    assert report.summary == "Nothing is wrong in what could be looked at."
-    assert any("configs of orders" in line and "lacks the right" in line for line in report.unseen)
+    assert report.summary == "No problems were found in the checks that could be run."
+    assert any(
+        "configs of orders" in line and "is not authorized" in line for line in report.unseen
+    )
     assert not (await examine_at_home(node.broker)).findings
 
 
@@ -114,7 +116,7 @@ async def test_an_advertised_address_that_leads_astray(
         ("MUTUAL", "plain", "wants-tls", "security.protocol=SSL"),
         ("TLS", "distrusting", "tls-failed", "ssl.ca.location"),
         ("MUTUAL", "tls", "tls-failed", "ssl.certificate.location"),
-        ("LOGIN", "tls", "wants-login", "SASL login by PLAIN"),
+        ("LOGIN", "tls", "wants-login", "SASL authentication with PLAIN"),
         ("LOGIN", "guessing", "login-failed", "sasl.password"),
         ("LOGIN", "scram", "login-failed", "PLAIN"),
         ("TLS", "alice", "login-failed", "does not use SASL"),
@@ -181,7 +183,7 @@ def test_the_command_prints_and_ends_by_what_it_finds(
     node: Listening, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     assert main(["doctor", "-b", node.at["PLAINTEXT"], "--timeout", "30"]) == 0
-    assert capsys.readouterr() == ("Nothing is wrong.\n", "")
+    assert capsys.readouterr() == ("No problems were found.\n", "")
     assert main(["doctor", "-b", node.at["UNMAPPED"], "--timeout", "30", "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert finding["code"] == "advertised-unreachable"
@@ -189,5 +191,5 @@ def test_the_command_prints_and_ends_by_what_it_finds(
     file.write_text("node.id=\\u001b[2J\\n\n")
     assert main(["doctor", str(file)]) == 1
     problem, _remedy = capsys.readouterr().out.splitlines()
-    assert problem.startswith("problem: A node does not start")
+    assert problem.startswith("problem: A node cannot start")
     assert "\x1b" not in problem

@@ -194,9 +194,13 @@ def test_the_first_levels_follow_the_release(
         (STATIC, ["--initial-controllers", OTHERS], "You cannot specify controller.quorum.voters"),
         (STATIC, ["--release-version", "9.9"], "Unknown metadata.version '9.9'."),
         (STATIC, ["--feature", "nonsense=1"], "Unsupported feature: nonsense."),
-        (STATIC, ["--feature", "transaction.version=9"], "supports 0 to 2"),
-        (STATIC, ["--feature", "kraft.version=1"], "kraft.version 1 does not fit"),
-        (DYNAMIC, ["-s", "--feature", "kraft.version=0"], "kraft.version 0 does not fit"),
+        (STATIC, ["--feature", "transaction.version=9"], "supports levels 0 to 2"),
+        (STATIC, ["--feature", "kraft.version=1"], "kraft.version 1 contradicts the other options"),
+        (
+            DYNAMIC,
+            ["-s", "--feature", "kraft.version=0"],
+            "kraft.version 0 contradicts the other options",
+        ),
         (STATIC, [*OLD, "--feature", f"{ELR}=1"], f"{ELR} needs metadata.version 23"),
     ],
 )

@@ -8,6 +8,7 @@ import pytest
 from minikafka.cli.commands.topics.arguments import parser
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.exits import UsageError
+from minikafka.wording import SETTING_OF_ARGUMENT
 
 
 def arguments(directory: Path, text: str, *words: str) -> dict[str, Any]:
@@ -33,6 +34,19 @@ def test_keys_of_other_tools_are_skipped(
 def test_a_jaas_password_may_hold_any_character(tmp_path: Path) -> None:
     text = r"""sasl.jaas.config=a.PlainLoginModule required username=me password="a=b; \\"c'";"""
     assert arguments(tmp_path, text) == {"sasl_username": "me", "sasl_password": "a=b; \"c'"}
+
+
+def test_advice_names_settings_instead_of_sdk_arguments(tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match=r"ssl\.ca\.location") as raised:
+        arguments(tmp_path, "ssl.truststore.password=changeit")
+    assert "ssl_cafile" not in str(raised.value)
+
+
+@pytest.mark.parametrize(("argument", "setting"), SETTING_OF_ARGUMENT.items())
+def test_every_setting_named_in_advice_is_accepted(
+    tmp_path: Path, argument: str, setting: str
+) -> None:
+    assert argument in arguments(tmp_path, "", "-X", f"{setting}=file:///x")
 
 
 def test_an_unsupported_security_setting_is_refused_without_its_value(tmp_path: Path) -> None:

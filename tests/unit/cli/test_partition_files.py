@@ -38,14 +38,20 @@ def test_offsets(tmp_path: Path, content: str | bytes) -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        ("orders,0,7\norders,1,1.23457E+10\n", "line 2: the offset is '1.23457E\\+10'"),
-        ("orders,0,7\norders,1,12,345\n", "line 2 is not topic,partition,offset"),
-        ("orders,0,7\norders,0,8\n", "line 2: orders-0 stands here twice"),
-        ("orders,0,-1\n", "not a whole number from 0 on"),
-        ("other,orders,0,7\n", "has offsets of other only"),
+        (
+            "orders,0,7\norders,1,1.23457E+10\n",
+            "line 2: the offset must be .*, not '1.23457E\\+10'",
+        ),
+        (
+            "orders,0,7\norders,1,12,345\n",
+            "line 2 does not have the columns topic,partition,offset",
+        ),
+        ("orders,0,7\norders,0,8\n", "line 2: orders-0 is listed twice"),
+        ("orders,0,-1\n", "must be an integer of at least 0"),
+        ("other,orders,0,7\n", "only has offsets of other;"),
         ('{"partitions": [{"topic": "orders", "partition": true, "offset": 1}]}', "entry 1"),
         ('{"partitions": ', "line 1 column"),
-        ("[]", "is not"),
+        ("[]", 'expected {"partitions"'),
         ("\n", "is empty"),
     ],
 )
@@ -58,7 +64,7 @@ def test_a_plan_of_kafkas_tool(tmp_path: Path, capsys: pytest.CaptureFixture[str
     entry = '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s,"log_dirs":%s}]}'
     for directories, is_told in (('["any","any"]', False), ('["/disk1","/disk2"]', True)):
         assert read_replicas(saved(tmp_path, entry % ("[2,1]", directories))) == {("t", 0): [2, 1]}
-        assert ("log_dirs are ignored" in capsys.readouterr().err) == is_told
+        assert ("log_dirs is ignored" in capsys.readouterr().err) == is_told
     for replicas in ("[1,1]", "[]", '"1,2"'):
         with pytest.raises(ToolError, match="entry 1"):
             read_replicas(saved(tmp_path, entry % (replicas, "[]")))

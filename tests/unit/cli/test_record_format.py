@@ -53,7 +53,7 @@ def test_a_format_reads_what_it_prints() -> None:
 def test_the_value_takes_what_is_left() -> None:
     read, _ = compile_input(r"%k:%s;")
     assert read(b"a:b:c\nd") == Line(b"b:c\nd", b"a")
-    with pytest.raises(ValueError, match="does not look like"):
+    with pytest.raises(ValueError, match="does not match the format"):
         read(b"no colon")
 
 

@@ -34,7 +34,7 @@ def test_a_timeline_tells_of_its_gap_and_of_one_topic():
     timeline.look(0, [])
     timeline.look(1000, [])
     timeline.look(61_000, [Happening("bad", "No leader for {}.", "", subjects)])
-    gap = "Not watched for 60 s."
+    gap = "Not monitored for 60 s."
     for topic, texts in {
         None: ["No leader for a-0, b-0, b-1 and 3 more.", gap],
         "a": ["No leader for a-0.", gap],
@@ -69,6 +69,6 @@ def test_members_with_one_client_id_are_told_apart():
         ]
         history.look(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
     assert [each["text"] for each in history.timeline.shown()] == [
-        "rdkafka (…bbbbbb) was given t-0.",
-        "rdkafka (…aaaaaa) gave up t-0.",
+        "rdkafka (…bbbbbb) was assigned t-0.",
+        "rdkafka (…aaaaaa) released t-0.",
     ]

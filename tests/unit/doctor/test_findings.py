@@ -157,7 +157,7 @@ def test_on_a_machine() -> None:
         ([], [Directory("/empty")]),
         (["metadata-missing"], [Directory("/unmounted"), formatted]),
         (["metadata-missing"], [formatted._replace(meta=None)]),
-        (["directory-damaged"], [Directory("/data", damage="/data is no directory")]),
+        (["directory-damaged"], [Directory("/data", damage="/data is not a directory")]),
     ):
         assert codes(judge_host(settings, machine(*directories), None)) == expected
     assert judge_closed_port(machine(formatted), Visit(AT, Obstacle.REFUSED)).code == "not-ready"

@@ -68,7 +68,7 @@ def test_fewer_replicas_are_those_in_sync() -> None:
 def test_a_broker_that_is_down_keeps_its_replicas_and_gets_none() -> None:
     after = planned([[1], [3], [1]], dict.fromkeys((1, 2, 3)), 2, resting=[3], balance=True)
     assert [3 in each for each in after] == [False, True, False]
-    with pytest.raises(OperationError, match="t-0 is to have 3 replicas"):
+    with pytest.raises(OperationError, match="t-0 needs 3 replicas"):
         planned([[1]], dict.fromkeys((1, 2, 3)), 3, resting=[3])
 
 

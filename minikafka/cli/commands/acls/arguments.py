@@ -23,18 +23,24 @@ def parser() -> ArgumentParser:
     found = ArgumentParser("minikafka acls", description="List, add and remove ACLs.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    listing = actions.add_parser("list", help="all, or those of some resources and principals")
+    listing = actions.add_parser(
+        "list", help="list all ACLs, or those of the given resources and principals"
+    )
     _add_resources(listing, "any", "match")
-    _add_repeatable(listing, "--principal", "User:NAME", "only those of this principal")
+    _add_repeatable(listing, "--principal", "User:NAME", "show only the ACLs of this principal")
 
     adding = actions.add_parser("add", help="allow or deny operations on resources")
     _add_resources(adding)
     _add_entries(adding)
 
-    removing = actions.add_parser("remove", help="what add made; without a principal, all")
+    removing = actions.add_parser(
+        "remove", help="remove ACLs; if no principal is given, remove all ACLs of the resources"
+    )
     _add_resources(removing, "any", "match")
     _add_entries(removing)
-    removing.add_argument("-y", "--yes", "--force", action="store_true", help="do not ask first")
+    removing.add_argument(
+        "-y", "--yes", "--force", action="store_true", help="do not ask for confirmation"
+    )
     for action in actions.choices.values():
         add_admin_connection(action)
     return found
@@ -43,27 +49,44 @@ def parser() -> ArgumentParser:
 def _add_resources(parser: ArgumentParser, *more_pattern_types: str) -> None:
     for kind, option in RESOURCE_OPTIONS.items():
         parser.add_argument(
-            option, dest=kind, action="append", default=[], metavar="NAME", help="'*' for all"
+            option,
+            dest=kind,
+            action="append",
+            default=[],
+            metavar="NAME",
+            help="the name of a resource of this type, or '*' for all; may be repeated",
         )
-    parser.add_argument("--cluster", action="store_true", help="the cluster itself")
+    parser.add_argument("--cluster", action="store_true", help="select the cluster resource")
     parser.add_argument(
         "--resource-pattern-type",
         type=str.lower,
         choices=("literal", "prefixed", *more_pattern_types),
         default="literal",
-        help="how the names are meant (default: literal)",
+        help="how resource names are matched (default: literal)",
     )
 
 
 def _add_entries(parser: ArgumentParser) -> None:
     for permission in ("allow", "deny"):
-        _add_repeatable(parser, f"--{permission}-principal", "User:NAME", f"whom to {permission}")
-        _add_repeatable(parser, f"--{permission}-host", "ADDRESS", "from where (default: all)")
-    _add_repeatable(parser, "--operation", "NAME", "Read, Write, Describe, … (default: All)")
+        _add_repeatable(
+            parser, f"--{permission}-principal", "User:NAME", f"the principal to {permission}"
+        )
+        _add_repeatable(
+            parser,
+            f"--{permission}-host",
+            "ADDRESS",
+            f"the client address to {permission} (default: all)",
+        )
+    _add_repeatable(
+        parser, "--operation", "NAME", "an operation such as Read, Write or Describe (default: All)"
+    )
     for option, meaning in (
-        ("--producer", "what a producer needs on --topic and --transactional-id"),
-        ("--consumer", "what a consumer needs on --topic and --group"),
-        ("--idempotent", "with --producer: IdempotentWrite too, for brokers before Kafka 2.8"),
+        ("--producer", "the operations that a producer needs on --topic and --transactional-id"),
+        ("--consumer", "the operations that a consumer needs on --topic and --group"),
+        (
+            "--idempotent",
+            "with --producer, include IdempotentWrite, which brokers before Kafka 2.8 require",
+        ),
     ):
         parser.add_argument(option, action="store_true", help=meaning)
 

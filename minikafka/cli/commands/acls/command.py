@@ -68,7 +68,7 @@ async def _list(admin: Admin, options: Namespace) -> int:
 async def _add(admin: Admin, options: Namespace) -> int:
     acls = _acls(options)
     if not acls:
-        raise UsageError("for whom? --allow-principal or --deny-principal")
+        raise UsageError("specify a principal with --allow-principal or --deny-principal")
     await admin.create_acls(acls)
     _print(acls, options)
     return OK
@@ -78,11 +78,11 @@ async def _remove(admin: Admin, options: Namespace) -> int:
     filters = [AclFilter(*each) for each in _acls(options)]
     if not filters:
         if options.operation or any(getattr(options, role) for role in _ROLES):
-            raise UsageError("of whom? --allow-principal or --deny-principal")
+            raise UsageError("specify a principal with --allow-principal or --deny-principal")
         filters = _resource_filters(options)
     if not options.yes and is_somebody_there():
         count = len(await _matching(admin, filters))
-        if count and not await is_agreed(f"This removes {count} ACL(s). Go on?"):
+        if count and not await is_agreed(f"This removes {count} ACL(s). Continue?"):
             raise ToolError("nothing was removed")
     _print(await admin.delete_acls(filters), options)
     return OK
@@ -117,7 +117,9 @@ def _acls(options: Namespace) -> list[Acl]:
     resources = _resources(options)
     whom: list[tuple[str, PermissionType, str]] = []
     if not resources:
-        raise UsageError(f"on what? {', '.join(RESOURCE_OPTIONS.values())} or --cluster")
+        raise UsageError(
+            f"specify a resource with {', '.join(RESOURCE_OPTIONS.values())} or --cluster"
+        )
     for permission in (PermissionType.ALLOW, PermissionType.DENY):
         word = permission.name.lower()
         principals, hosts = getattr(options, f"{word}_principal"), getattr(options, f"{word}_host")
@@ -137,13 +139,16 @@ def _operations(kind: AclResourceType, options: Namespace) -> list[AclOperation]
     if roles := _roles(options):
         names = [name for role in roles for name in _ROLES[role].get(kind.name, "").split()]
         if not names:
-            raise UsageError(f"--{roles[0]} needs nothing of a {kind.name}")
+            raise UsageError(f"--{roles[0]} does not apply to a {kind.name} resource")
         return [AclOperation[name] for name in names]
     known = ["ALL", *_OPERATIONS[kind.name].split()]
     by_word = {name.replace("_", ""): AclOperation[name] for name in known}
     words = [word.upper().replace("_", "").replace("-", "") for word in options.operation]
     if unknown := [word for word in words if word not in by_word]:
-        raise UsageError(f"a {kind.name} has the operations {', '.join(known)}, not {unknown[0]}")
+        raise UsageError(
+            f"{unknown[0]} is not an operation on a {kind.name} resource; choose from "
+            f"{', '.join(known)}"
+        )
     return [by_word[word] for word in words or ["ALL"]]
 
 
@@ -152,7 +157,7 @@ def _roles(options: Namespace) -> list[str]:
     if options.idempotent and not options.producer:
         raise UsageError("--idempotent needs --producer")
     if roles and (options.operation or options.deny_principal):
-        raise UsageError(f"--{roles[0]} goes with neither --operation nor --deny-principal")
+        raise UsageError(f"--{roles[0]} cannot be combined with --operation or --deny-principal")
     if roles and not options.TOPIC:
         raise UsageError(f"--{roles[0]} needs --topic")
     if options.consumer and not options.GROUP:
@@ -162,7 +167,7 @@ def _roles(options: Namespace) -> list[str]:
 
 def _principal(word: str) -> str:
     if ":" not in word:
-        raise UsageError(f"a principal has a type: User:{word}")
+        raise UsageError(f"a principal must start with its type, as in User:{word}")
     return word.strip()
 
 

@@ -11,38 +11,54 @@ from minikafka.cli.connecting.arguments import add_client_settings
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka bench",
-        description="Answer questions about Kafka with measurements and pictures.",
+        description="Run experiments that measure how Kafka behaves, and chart the results.",
     )
     actions = found.add_subparsers(dest="action", required=True)
-    actions.add_parser("list", help="the experiments, and the loads that can be profiled")
+    actions.add_parser("list", help="list the experiments and the workloads that can be profiled")
 
     run = actions.add_parser("run", help="run experiments and store their results")
-    run.add_argument("names", nargs="+", metavar="NAME", help="of an experiment, or `all`")
-    run.add_argument("--full", action="store_true", help="longer loads, more rounds and sizes")
+    run.add_argument("names", nargs="+", metavar="NAME", help="the name of an experiment, or `all`")
+    run.add_argument(
+        "--full", action="store_true", help="run longer workloads with more rounds and sizes"
+    )
     # The address has no default from the environment, so that a cluster is only put under load when
     # the user names it explicitly.
     run.add_argument(
         "-b",
         "--bootstrap-server",
         metavar="HOST:PORT",
-        help="put this cluster under load, on temporary topics (default: start local brokers)",
+        help="run the workload against this cluster, using temporary topics (default: start local "
+        "brokers)",
     )
     add_client_settings(run)
 
-    report = actions.add_parser("report", help="make one HTML page from the stored results")
+    report = actions.add_parser("report", help="create an HTML report from the stored results")
     form = report.add_mutually_exclusive_group()
     form.add_argument(
-        "-o", "--output", type=Path, metavar="FILE", help="default: report.html beside the results"
+        "-o",
+        "--output",
+        type=Path,
+        metavar="FILE",
+        help="the file to write (default: report.html in the results directory)",
     )
     form.add_argument("--markdown", type=Path, metavar="DIR", help="write Markdown pages instead")
 
-    profile = actions.add_parser("profile", help="draw a flame graph of a broker under a load")
+    profile = actions.add_parser("profile", help="create a flame graph of a broker under load")
     profile.add_argument(
-        "load", nargs="?", default="produce-16k", help="see `list` (default: %(default)s)"
+        "load",
+        nargs="?",
+        default="produce-16k",
+        help="a workload from `minikafka bench list` (default: %(default)s)",
     )
-    profile.add_argument("--seconds", type=int, default=10, help="how long (default: %(default)s)")
     profile.add_argument(
-        "-o", "--output", type=Path, metavar="FILE", help="default: LOAD.svg beside the results"
+        "--seconds", type=int, default=10, help="how many seconds to sample (default: %(default)s)"
+    )
+    profile.add_argument(
+        "-o",
+        "--output",
+        type=Path,
+        metavar="FILE",
+        help="the file to write (default: LOAD.svg in the results directory)",
     )
 
     for action in (run, report, profile):
@@ -51,10 +67,12 @@ def parser() -> ArgumentParser:
             type=Path,
             default=Path("bench-results"),
             metavar="DIR",
-            help="where results are kept (default: ./%(default)s)",
+            help="the directory for results (default: ./%(default)s)",
         )
     for action in (run, report):
         action.add_argument(
-            "--strict", action="store_true", help="exit 1 if the figures contradict an answer"
+            "--strict",
+            action="store_true",
+            help="exit with status 1 if the measurements contradict an expected answer",
         )
     return found

@@ -47,7 +47,7 @@ def _list(options: Namespace) -> int:
         name = each.name + (" *" if each.runs_on_any_cluster else "")
         quick, full = duration_text(each.quick_s), duration_text(each.full_s)
         print(f"{name:17}{quick:>6}{full:>7}  {each.question.replace('`', '')}")
-    print("* can also measure any cluster, with --bootstrap-server\n\nLOAD TO PROFILE")
+    print("* can also run against an existing cluster with --bootstrap-server\n\nLOAD TO PROFILE")
     for name, load in LOADS.items():
         print(f"{name:17}{load.description}")
     return OK
@@ -64,7 +64,7 @@ def _run(options: Namespace) -> int:
             return OK
 
     if bootstrap is None and (client_options or options.command_config):
-        raise UsageError("-X and -F are for the cluster that --bootstrap-server names")
+        raise UsageError("-X and -F can only be used with --bootstrap-server")
     if bootstrap is not None and (code := run_async(reach())):
         return code
     how = Options(options.full, bootstrap, client_options)
@@ -75,7 +75,10 @@ def _run(options: Namespace) -> int:
         print(page_markdown(page) if len(experiments) == 1 else f"{page.title}\n  {page.summary}")
     if results:
         where = shlex.quote(str(options.results))
-        print(f"With pictures: minikafka bench report --results {where}", file=sys.stderr)
+        print(
+            f"For a report with charts, run: minikafka bench report --results {where}",
+            file=sys.stderr,
+        )
     return FAILED if len(results) < len(experiments) else _verdict(results, options)
 
 
@@ -86,8 +89,8 @@ def _select(names: Sequence[str], *, by_address: bool) -> list[Experiment]:
     for each in named:
         if each not in possible:
             raise UsageError(
-                f"{each.name} must control its brokers: run it without --bootstrap-server, "
-                f"or choose from {', '.join(other.name for other in possible)}"
+                f"the experiment {each.name} must start its own brokers; run it without "
+                f"--bootstrap-server, or choose from {', '.join(other.name for other in possible)}"
             )
     return possible if "all" in names else named
 
@@ -95,7 +98,9 @@ def _select(names: Sequence[str], *, by_address: bool) -> list[Experiment]:
 def _report(options: Namespace) -> int:
     results = load_results(EXPERIMENTS, options.results)
     if not results:
-        raise ToolError(f"no results in {options.results}: first `minikafka bench run all`")
+        raise ToolError(
+            f"there are no results in {options.results}; run `minikafka bench run all` first"
+        )
     if options.markdown:
         write_markdown(results, options.markdown)
         print(options.markdown / "README.md")
@@ -105,17 +110,20 @@ def _report(options: Namespace) -> int:
         print(output)
     for result in results:
         for claim in result.answer().refuted:
-            print(f"{result.experiment.name}: not borne out: {claim}", file=sys.stderr)
+            print(
+                f"{result.experiment.name}: the measurements do not support this claim: {claim}",
+                file=sys.stderr,
+            )
     return _verdict(results, options)
 
 
 def _profile(options: Namespace) -> int:
     load = _look_up("load", options.load, LOADS)
     if options.seconds < 1:
-        raise UsageError(f"--seconds wants a number from 1 up, not {options.seconds}")
+        raise UsageError(f"--seconds must be at least 1, not {options.seconds}")
     output = options.output or options.results / f"{options.load}.svg"
     if output.is_dir():
-        raise UsageError(f"{output} is a directory: --output wants the name of a file")
+        raise UsageError(f"--output must be a file, but {output} is a directory")
     output.parent.mkdir(parents=True, exist_ok=True)
 
     async def work() -> int:
@@ -129,7 +137,7 @@ def _profile(options: Namespace) -> int:
 
 def _look_up(kind: str, name: str, known: Mapping[str, T]) -> T:
     if name not in known:
-        raise UsageError(f"there is no {kind} {name!r}; there are {', '.join(known)}")
+        raise UsageError(f"there is no {kind} {name!r}; choose from {', '.join(known)}")
     return known[name]
 
 

@@ -10,12 +10,16 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_yes
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
-        "minikafka cluster", description="What a cluster is made of, and how it is."
+        "minikafka cluster", description="Show the state of a cluster, and add or remove nodes."
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
-    actions.add_parser("health", help="whether all is well; ends with 1 if not")
-    actions.add_parser("describe", help="its id, its brokers, the controller")
-    features = actions.add_parser("features", help="supported and finalized levels; changes them")
+    actions.add_parser(
+        "health", help="check the cluster's health; exit with status 1 if there is a problem"
+    )
+    actions.add_parser(
+        "describe", help="show the cluster id, the brokers and the active controller"
+    )
+    features = actions.add_parser("features", help="show or change the feature levels")
     changes = features.add_mutually_exclusive_group()
     for option, does in (("--upgrade", "raise"), ("--downgrade", "lower")):
         changes.add_argument(
@@ -23,11 +27,15 @@ def parser() -> ArgumentParser:
             action="extend",
             nargs="+",
             metavar="FEATURE=LEVEL",
-            help=f"{does} finalized levels",
+            help=f"{does} the finalized level of these features",
         )
-    actions.add_parser("quorum", help="leader, voters and observers of the metadata log")
-    directories = actions.add_parser("log-dirs", help="what brokers have on their disks")
-    versions = actions.add_parser("api-versions", help="the APIs and versions that brokers speak")
+    actions.add_parser("quorum", help="show the leader, voters and observers of the metadata log")
+    directories = actions.add_parser(
+        "log-dirs", help="show the log directories and the size of each replica"
+    )
+    versions = actions.add_parser(
+        "api-versions", help="show the APIs and versions that each broker supports"
+    )
     for action in (directories, versions):
         action.add_argument(
             "--broker",
@@ -35,15 +43,21 @@ def parser() -> ArgumentParser:
             type=int,
             action="append",
             metavar="ID",
-            help="only this one; may be repeated",
+            help="show only this broker; may be repeated",
         )
     directories.add_argument(
-        "--topic", dest="topics", action="append", help="only this one; may be repeated"
+        "--topic", dest="topics", action="append", help="show only this topic; may be repeated"
     )
-    _add_retiring(actions.add_parser("retire", help="move a broker's replicas away, unregister it"))
-    _add_new_voter(actions.add_parser("add-voter", help="let a running controller vote"))
-    removing = actions.add_parser("remove-voter", help="take a voter out of the quorum")
-    removing.add_argument("node", type=int, metavar="ID")
+    _add_retiring(
+        actions.add_parser(
+            "retire", help="decommission a broker: move its replicas away and unregister it"
+        )
+    )
+    _add_new_voter(
+        actions.add_parser("add-voter", help="add a running controller to the quorum's voters")
+    )
+    removing = actions.add_parser("remove-voter", help="remove a voter from the quorum")
+    removing.add_argument("node", type=int, metavar="ID", help="the node id of the voter")
     add_yes(removing)
     for action in actions.choices.values():
         add_admin_connection(action)
@@ -51,27 +65,33 @@ def parser() -> ArgumentParser:
 
 
 def _add_retiring(parser: ArgumentParser) -> None:
-    parser.add_argument("node", type=int, metavar="ID")
-    parser.add_argument("--dry-run", action="store_true", help="only show what would move")
+    parser.add_argument("node", type=int, metavar="ID", help="the id of the broker")
+    parser.add_argument(
+        "--dry-run", action="store_true", help="print the plan without moving any replicas"
+    )
     parser.add_argument(
         "--allow-fewer-replicas",
         action="store_true",
-        help="partitions with a replica on every broker lose one",
+        help="reduce the replication factor of partitions that have a replica on every broker",
     )
     add_throttle(parser)
     add_yes(parser)
 
 
 def _add_new_voter(parser: ArgumentParser) -> None:
-    parser.add_argument("node", type=int, nargs="?", metavar="ID")
+    parser.add_argument(
+        "node", type=int, nargs="?", metavar="ID", help="the node id of the controller"
+    )
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument(
         "--listener",
         dest="listeners",
         action="append",
         metavar="NAME://HOST:PORT",
-        help="where the other voters reach it; may be repeated",
+        help="the address at which other voters reach the controller; may be repeated",
     )
     source.add_argument(
-        "--node-config", metavar="FILE", help="its server.properties, instead of ID and --listener"
+        "--node-config",
+        metavar="FILE",
+        help="read the ID and the listeners from the controller's server.properties",
     )

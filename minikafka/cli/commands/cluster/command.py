@@ -42,7 +42,7 @@ async def _describe(survey: Survey, options: Namespace) -> None:
     for gap in look.gaps:
         # Any client may list the brokers, so the rest of the output is still valid.
         if isinstance(gap.error, AuthorizationError):
-            tell(f"minikafka cluster: the controller is not known: {gap.reason}")
+            tell(f"minikafka cluster: could not determine the active controller: {gap.reason}")
         else:
             survey.miss(gap.subject, gap.error or gap.reason)
     living = [_broker_json(each) for each in found.brokers if not each.is_fenced]
@@ -78,7 +78,7 @@ async def _features(survey: Survey, options: Namespace) -> None:
 def _levels(words: list[str], option: str) -> dict[str, int]:
     levels = key_values(words, option)
     if not all(level.isdecimal() for level in levels.values()):
-        raise UsageError(f"{option} wants FEATURE=LEVEL")
+        raise UsageError(f"{option} expects FEATURE=LEVEL")
     return {name: int(level) for name, level in levels.items()}
 
 
@@ -94,7 +94,8 @@ async def _ask_quorum(survey: Survey) -> QuorumDescription:
         return await describe_quorum(survey)
     except Timeout as error:
         raise ToolError(
-            f"no leader of the quorum answers; is a majority of the voters up? ({error})"
+            "the quorum leader did not respond; check that a majority of the voters is running "
+            f"({error})"
         ) from error
     finally:
         timer.cancel()

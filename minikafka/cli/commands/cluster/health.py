@@ -43,10 +43,10 @@ async def show_health(survey: Survey, options: Namespace) -> None:
             (title, len(found), some_of(list(map(_name, found)), 10))
             for title, _, found in (*faults, *notes)
         ]
-        print_table(("check", "count", "which"), rows)
+        print_table(("check", "count", "affected"), rows)
     if not health.is_healthy:
         wrong = ", ".join(f"{title}: {len(found)}" for title, _, found in faults if found)
-        raise ToolError(f"not healthy ({wrong})")
+        raise ToolError(f"the cluster is not healthy ({wrong})")
 
 
 _Check = tuple[str, str, list[Any]]
@@ -57,7 +57,7 @@ _Check = tuple[str, str, list[Any]]
 def _faults(health: Health) -> list[_Check]:
     return [
         ("brokers down", "fencedBrokers", health.fenced_brokers),
-        ("voters behind", "laggingVoters", health.lagging_voters),
+        ("lagging voters", "laggingVoters", health.lagging_voters),
         ("failed log directories", "failedLogDirs", health.failed_log_dirs),
         ("without a leader", "offline", health.offline),
         ("under min ISR", "underMinIsr", health.under_min_isr),
@@ -67,12 +67,12 @@ def _faults(health: Health) -> list[_Check]:
 
 def _notes(health: Health) -> list[_Check]:
     return [
-        ("being moved", "reassigning", health.reassigning),
-        ("not led by the preferred", "notPreferred", health.not_preferred),
+        ("being reassigned", "reassigning", health.reassigning),
+        ("not on preferred leader", "notPreferred", health.not_preferred),
     ]
 
 
 def _name(found: TopicPartition | tuple[int, str] | int) -> str:
     if isinstance(found, TopicPartition):
         return partition_name(found)
-    return str(found) if isinstance(found, int) else f"{found[1]} of {found[0]}"
+    return str(found) if isinstance(found, int) else f"{found[1]} on broker {found[0]}"

@@ -39,22 +39,27 @@ async def retire(survey: Survey, options: Namespace) -> None:
     moves = plan_retirement(survey, now, node, allow_fewer_replicas=options.allow_fewer_replicas)
     if not options.json:
         print_plan(moves)
-    what = (
-        f"Broker {node} holds {await plan_summary(survey, moves) if moves else 'nothing to move'}"
-    )
+    summary = await plan_summary(survey, moves) if moves else "no replicas that need to move"
+    what = f"Broker {node} holds {summary}"
     is_unregistered = False
     try:
         if options.dry_run:
             tell(f"{what}.")
             return
-        await confirm(f"{what}. It is unregistered once it is empty and stopped.", yes=options.yes)
+        await confirm(
+            f"{what}. The broker will be unregistered once it is empty and stopped.",
+            yes=options.yes,
+        )
         changed = {move.place for move in moves}
         under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
         if all_moves := [*moves, *under_way]:
             await start(survey, all_moves, options.throttle)
             await finish(survey, all_moves, [move.place for move in all_moves], options.throttle)
         if survey.gaps:
-            raise ToolError(f"broker {node} stays registered: it may hold the only copy of these")
+            raise ToolError(
+                f"broker {node} was not unregistered, because it may hold the only copy of the "
+                "partitions listed above"
+            )
         is_unregistered = await finish_retirement(survey, node)
     finally:
         if options.json:
@@ -62,10 +67,16 @@ async def retire(survey: Survey, options: Namespace) -> None:
     if is_unregistered:
         tell(f"Broker {node} is unregistered.")
     else:
-        tell(f"Broker {node} holds no replica. Stop it, and run this again to unregister it.")
+        tell(
+            f"Broker {node} holds no replicas. Stop the broker, then run this command again to "
+            "unregister it."
+        )
     quorum = (await cluster_overview(survey.aside())).quorum
     if quorum is not None and any(voter.replica_id == node for voter in quorum.voters):
-        tell(f"Node {node} is a voter too: `minikafka cluster remove-voter {node}`.")
+        tell(
+            f"Node {node} is also a voter. To remove it from the quorum, run `minikafka cluster "
+            f"remove-voter {node}`."
+        )
 
 
 async def add_voter(survey: Survey, options: Namespace) -> None:
@@ -73,7 +84,9 @@ async def add_voter(survey: Survey, options: Namespace) -> None:
     if options.node_config is not None:
         node, listeners = _configured(options.node_config)
         if options.node not in (None, node):
-            raise UsageError(f"{options.node_config} is of node {node}, not {options.node}")
+            raise UsageError(
+                f"{options.node_config} configures node {node}, not node {options.node}"
+            )
     elif options.node is None:
         raise UsageError("--listener needs the node's ID")
     else:
@@ -101,7 +114,10 @@ def _listeners(words: list[str]) -> _Listeners:
     for word in ",".join(words).split(","):
         parts = re.fullmatch(r"([\w-]+)://\[?([^\[\]/]+?)\]?:([0-9]{1,5})", word.strip())
         if parts is None:
-            raise UsageError(f"--listener {word}: such as CONTROLLER://host:9093")
+            raise UsageError(
+                f"invalid --listener {word}: expected NAME://HOST:PORT, such as "
+                "CONTROLLER://host:9093"
+            )
         found[parts[1].upper()] = (parts[2], int(parts[3]))
     return found
 
@@ -112,7 +128,8 @@ async def remove_voter(survey: Survey, options: Namespace) -> None:
     voter, staying = await voters.plan_voter_removal(survey, node)
     spare = (len(staying) - 1) // 2
     await confirm(
-        f"This removes voter {node}. Of {joined(staying)}, {spare or 'none'} may fail then.",
+        f"This removes voter {node}. The remaining voters ({joined(staying)}) can tolerate "
+        f"{spare} failure(s).",
         yes=options.yes,
     )
     await survey.admin.remove_raft_voter(node, voter.directory_id)

@@ -14,36 +14,53 @@ def parser() -> ArgumentParser:
     found = ArgumentParser("minikafka configs", description="Describe and change configs.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    listing = actions.add_parser("list", help="what has configs")
-    listing.add_argument("kinds", nargs="*", metavar="KIND", help=f"some of {', '.join(KINDS)}")
-
-    describing = actions.add_parser("describe", help="values and where they come from")
-    _add_resource(describing)
-    describing.add_argument("-a", "--all", action="store_true", help="defaults as well")
-    describing.add_argument("--docs", action="store_true", help="what each one is for (--json)")
-    describing.add_argument(
-        "-k", "--key", dest="keys", action="append", help="only these; may be repeated"
+    listing = actions.add_parser("list", help="list the resources that have configs")
+    listing.add_argument(
+        "kinds",
+        nargs="*",
+        metavar="KIND",
+        help=f"list only resources of these kinds: {', '.join(KINDS)}",
     )
 
-    altering = actions.add_parser("alter", help="set, delete; append to and subtract from lists")
+    describing = actions.add_parser("describe", help="show config values and their sources")
+    _add_resource(describing)
+    describing.add_argument(
+        "-a", "--all", action="store_true", help="also show configs that have their default value"
+    )
+    describing.add_argument(
+        "--docs", action="store_true", help="with --json, include each config's documentation"
+    )
+    describing.add_argument(
+        "-k", "--key", dest="keys", action="append", help="show only this config; may be repeated"
+    )
+
+    altering = actions.add_parser(
+        "alter", help="set or delete configs, or edit list-valued configs"
+    )
     _add_resource(altering)
     for option, letter, meaning in (
-        ("--set", "KEY=VALUE", "give it a value"),
-        ("--append", "KEY=VALUE", "add to a list"),
-        ("--subtract", "KEY=VALUE", "take from a list"),
-        ("--delete", "KEY", "back to the default"),
+        ("--set", "KEY=VALUE", "set a config"),
+        ("--append", "KEY=VALUE", "append a value to a list config"),
+        ("--subtract", "KEY=VALUE", "remove a value from a list config"),
+        ("--delete", "KEY", "reset a config to its default"),
     ):
         altering.add_argument(
             option, action="append", default=[], metavar=letter, help=f"{meaning}; may be repeated"
         )
-    altering.add_argument("--validate-only", action="store_true", help="ask, but do not change")
+    altering.add_argument(
+        "--validate-only", action="store_true", help="validate the changes without applying them"
+    )
     for action in actions.choices.values():
         add_admin_connection(action)
     return found
 
 
 def _add_resource(parser: ArgumentParser) -> None:
-    parser.add_argument("kind", choices=KINDS, metavar="KIND", help=", ".join(KINDS))
+    parser.add_argument("kind", choices=KINDS, metavar="KIND", help=f"one of {', '.join(KINDS)}")
     parser.add_argument(
-        "name", nargs="?", default="", metavar="NAME", help="(none: the default of all brokers)"
+        "name",
+        nargs="?",
+        default="",
+        metavar="NAME",
+        help="the resource's name or broker id (omit it for the cluster-wide broker defaults)",
     )

@@ -29,7 +29,7 @@ def run(options: Namespace) -> int:
 async def _list(survey: Survey, options: Namespace) -> None:
     for kind in options.kinds:
         if kind not in KINDS:
-            raise UsageError(f"{kind}: one of {', '.join(KINDS)}")
+            raise UsageError(f"unknown kind {kind}; choose from {', '.join(KINDS)}")
     found = await survey.admin.list_config_resources(
         *map(_kind, options.kinds), timeout_ms=survey.timeout_ms
     )
@@ -97,7 +97,7 @@ async def _alter(survey: Survey, options: Namespace) -> None:
             changes[key] = (operation, value)
     changes |= dict.fromkeys(options.delete)
     if not changes:
-        raise UsageError("nothing to change: --set, --delete, --append or --subtract")
+        raise UsageError("nothing to change; specify --set, --delete, --append or --subtract")
     name = await _name(survey, options)
     await survey.admin.alter_configs(
         _kind(options.kind), name, changes, validate_only=options.validate_only
@@ -113,12 +113,14 @@ def _kind(word: str) -> ResourceType:
 async def _name(survey: Survey, options: Namespace) -> str:
     name = str(options.name)
     if not name and options.kind != "broker":
-        raise UsageError(f"which {options.kind}?")
+        raise UsageError(f"specify the NAME of the {options.kind}")
     if options.kind.startswith("broker") and name:
         if not name.isdecimal():
-            raise UsageError(f"brokers have numbers, not {name!r}")
+            raise UsageError(f"a broker id must be a number, not {name!r}")
         if (await require_broker(survey, int(name))).is_fenced:
-            raise ToolError(f"broker {name} is down, and only it can answer for its configs")
+            raise ToolError(
+                f"broker {name} is down, and its configs are only available while it is running"
+            )
     return name
 
 

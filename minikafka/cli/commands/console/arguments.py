@@ -13,22 +13,27 @@ TOKEN_VARIABLE: Final = "MINIKAFKA_CONSOLE_TOKEN"
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
-        "minikafka console", description="Show a cluster in the browser, as it moves."
+        "minikafka console", description="Serve a live view of a cluster for the web browser."
     )
     add_connection(found)
     found.add_argument(
-        "--port", type=int, help=f"0: a free one (default: {DEFAULT_PORT}, or else a free one)"
+        "--port",
+        type=int,
+        help=f"the port to listen on, or 0 for any free port (default: {DEFAULT_PORT}, or a free "
+        "port if that is in use)",
     )
     found.add_argument(
         "--host",
         default="127.0.0.1",
-        help="the address to listen on; on any but this machine's own the console asks for a "
-        f"token: ${TOKEN_VARIABLE}, or one that it makes and prints (default: 127.0.0.1)",
+        help="the address to listen on (default: 127.0.0.1); on a non-loopback address the "
+        f"console requires a token, which it reads from ${TOKEN_VARIABLE} or generates and "
+        "prints",
     )
-    found.add_argument("--read-only", action="store_true", help="refuse every change")
+    found.add_argument("--read-only", action="store_true", help="reject all changes to the cluster")
     found.add_argument(
         "--schema-registry",
         metavar="URL",
-        help="decode records with this registry; it may begin with https://USER:PASSWORD@",
+        help="decode records with this schema registry; the URL may start with "
+        "https://USER:PASSWORD@",
     )
     return found

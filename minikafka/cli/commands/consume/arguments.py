@@ -8,26 +8,33 @@ from typing import Final
 from minikafka.cli.connecting.arguments import add_connection, add_regex
 
 _EPILOG: Final = """\
-tokens of -f:
-  %s value   %S its length   %R the length as 4 bytes    %t topic      %p partition
-  %k key     %K its length   %h headers: name=value,…    %o offset     %T timestamp in ms
-  %% \\n \\r \\t \\0 \\\\ \\xHH     lengths of null are -1
+format tokens for -f:
+  %s  value           %k  key           %t  topic       %o  offset
+  %S  value length    %K  key length    %p  partition   %T  timestamp in ms
+  %R  value length as 4 bytes           %h  headers as name=value,…
+  The length of a null key or value is -1. Escapes: %% \\n \\r \\t \\0 \\\\ \\xHH
 
-offsets of -o:
-  beginning, end, stored (by the group of -X group.id=…), N, -N (the last N records of each
-  partition), s@MS or @MS (from that time on); e@MS stops before that time, and may be given too;
-  for MS also a date such as 2026-01-31T12:00 (UTC, or +02:00), or a time ago such as -2h
+values for -o:
+  beginning, end  start at the beginning or the end of each partition
+  stored          start at the committed offsets of the group in -X group.id=GROUP
+  N               start at offset N
+  -N              start at the last N records of each partition
+  s@TIME, @TIME   start at this time
+  e@TIME          stop before this time; may be given in addition to a start
+  TIME is in milliseconds since the epoch, a relative time such as -2h, or a date
+  such as 2026-01-31T12:00 (in UTC unless it has a suffix such as +02:00).
 """
 
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka consume",
-        description="Read records and write them to stdout, by default their values.",
+        description="Read records from topics and write them to stdout. "
+        "By default, only the values are printed.",
     )
     found.formatter_class = RawDescriptionHelpFormatter
     found.epilog = _EPILOG
-    found.add_argument("topics", nargs="+", metavar="TOPIC")
+    found.add_argument("topics", nargs="+", metavar="TOPIC", help="the topics to read")
     add_regex(found, "-r")
     add_connection(found)
     found.add_argument(
@@ -37,7 +44,8 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="OFFSET",
-        help="where to start (now: beginning; in a group where it has no offset: end)",
+        help="where to start or stop, see below (default: beginning, or end for a group without "
+        "committed offsets)",
     )
     found.add_argument(
         "-p",
@@ -46,7 +54,7 @@ def parser() -> ArgumentParser:
         type=int,
         action="append",
         metavar="N",
-        help="only this partition; may be repeated",
+        help="read only this partition; may be repeated",
     )
     found.add_argument(
         "--from-beginning",
@@ -55,8 +63,8 @@ def parser() -> ArgumentParser:
         const="beginning",
         help="the same as -o beginning",
     )
-    found.add_argument("-g", "-G", "--group", help="share the partitions as a member of a group")
-    found.add_argument("--share", metavar="GROUP", help="take records as a worker of a share group")
+    found.add_argument("-g", "-G", "--group", help="consume as a member of this consumer group")
+    found.add_argument("--share", metavar="GROUP", help="consume as a member of this share group")
     found.add_argument(
         "-c",
         "-n",
@@ -64,23 +72,38 @@ def parser() -> ArgumentParser:
         "--max-messages",
         type=int,
         metavar="N",
-        help="end after N records",
+        help="exit after N records",
     )
     found.add_argument(
-        "-e", "--exit", action="store_true", help="end when all that was there at the start is read"
+        "-e",
+        "--exit",
+        action="store_true",
+        help="exit after reading all records that existed at startup",
     )
     found.add_argument(
         "--isolation",
         choices=("read_uncommitted", "read_committed"),
-        help="read_committed leaves out what transactions have not committed",
+        help="with read_committed, skip records of aborted and open transactions",
     )
     layout = found.add_mutually_exclusive_group()
-    layout.add_argument("-f", "--format", help=r"what to print of a record, such as '%%k: %%s\n'")
-    layout.add_argument("--json", "-J", action="store_true", help="one JSON object a record")
-    found.add_argument("-K", "--key-delimiter", metavar="TEXT", help="print key, TEXT, value")
-    found.add_argument(
-        "-D", "--delimiter", default="\\n", metavar="TEXT", help=r"follows a record (now: \n)"
+    layout.add_argument(
+        "-f", "--format", help="the output format of a record, such as '%%k: %%s\\n'"
     )
-    found.add_argument("-Z", "--null", action="store_true", help="print null as NULL")
-    found.add_argument("-q", "--quiet", action="store_true", help="no progress on a terminal")
+    layout.add_argument(
+        "--json", "-J", action="store_true", help="print one JSON object per record"
+    )
+    found.add_argument(
+        "-K", "--key-delimiter", metavar="TEXT", help="print the key and TEXT before each value"
+    )
+    found.add_argument(
+        "-D",
+        "--delimiter",
+        default="\\n",
+        metavar="TEXT",
+        help="the text to print after each record (default: \\n)",
+    )
+    found.add_argument(
+        "-Z", "--null", action="store_true", help="print null keys and values as NULL"
+    )
+    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
     return found

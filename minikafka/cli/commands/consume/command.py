@@ -58,7 +58,7 @@ _AGAIN_S: Final = 1.0
 
 def run(options: Namespace) -> int:
     if options.count is not None and options.count < 0:
-        raise UsageError("-c wants a number that is not negative")
+        raise UsageError("-c must not be negative")
     if options.share is not None:
         return run_async(work_on_queue(options))
     return run_async(_Consumption(options).run())
@@ -159,7 +159,10 @@ class _Consumption:
                 isinstance(topic, BrokerError)
                 and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             ):
-                text = f"there is no topic {name}; brokers that may create it do so now"
+                text = (
+                    f"the topic {name} does not exist; it will be created if the brokers allow "
+                    "automatic topic creation"
+                )
                 tell(f"minikafka consume: {text}")
 
     async def _require_coordinator(self) -> None:
@@ -262,7 +265,7 @@ class _Consumption:
         try:
             await self._consumer.commit(new)
         except (NotConnected, Timeout, BrokerError) as error:
-            tell(f"minikafka consume: not committed: {error}")
+            tell(f"minikafka consume: could not commit offsets: {error}")
         else:
             self._committed |= new
 
@@ -347,11 +350,14 @@ def _tell_gaps(survey: Survey) -> None:
 
 def _check(options: Namespace, wanted: Range, group: str | None) -> None:
     if options.group is not None and options.partitions:
-        raise UsageError("-p does not go with -G: the group gives out the partitions")
+        raise UsageError("-p cannot be combined with -G, because the group assigns the partitions")
     if options.group is not None and (wanted.offset is not None or wanted.from_ms is not None):
-        raise UsageError("-o with -G: beginning or end, for partitions without a stored offset")
+        raise UsageError(
+            "with -G, -o must be beginning or end, and applies only to partitions without a "
+            "committed offset"
+        )
     if wanted.word == STORED and group is None:
-        raise UsageError("-o stored wants -X group.id=…")
+        raise UsageError("-o stored requires -X group.id=GROUP")
 
 
 def _start(reset: str | None, wanted: Range) -> Any:

@@ -56,7 +56,7 @@ def parse_range(words: Iterable[str]) -> Range:
         if word.startswith("e@") and found.until_ms is None:
             found = found._replace(until_ms=time_ms(word[2:], f"-o {word}"))
         elif found.is_said:
-            raise UsageError(f"-o {word}: there is a start already")
+            raise UsageError(f"-o {word}: a start position was already given")
         elif word in _WORDS:
             found = found._replace(word=_WORDS[word])
         elif word.startswith(("s@", "@")):
@@ -65,7 +65,8 @@ def parse_range(words: Iterable[str]) -> Range:
             found = found._replace(offset=int(word))
         else:
             raise UsageError(
-                f"-o {word}: beginning, end, stored, N, -N, s@MS or e@MS; -e ends at the end"
+                f"invalid -o {word}: expected beginning, end, stored, N, -N, s@TIME or e@TIME (to "
+                "stop at the end of the log, use -e)"
             )
     return found
 

@@ -34,9 +34,15 @@ async def work_on_queue(options: Namespace) -> int:
     """Print and accept records from a share group, and return the exit status."""
     wanted = parse_range(options.offsets)
     if wanted.word not in _STARTS or wanted[1:] != (None, None, None):
-        raise UsageError("-o with --share: beginning or end, for a queue that has not begun")
+        raise UsageError(
+            "with --share, -o must be beginning or end, and applies only to a group that has not "
+            "started consuming"
+        )
     if options.group or options.partitions or options.isolation:
-        raise UsageError("--share goes with none of -g, -p and --isolation: its group decides")
+        raise UsageError(
+            "--share cannot be combined with -g, -p or --isolation, because the share group "
+            "controls assignment and isolation"
+        )
     arguments = configured_arguments(options, SHARE_CONSUMER)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:

@@ -10,35 +10,50 @@ from minikafka.cli.connecting.arguments import add_admin_connection
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka doctor",
-        description="Follow a client's way to a cluster, look at its health, and say what to "
-        "change. Changes nothing. Ends with 0 when it finds nothing, else with 1.",
+        description="Check that a client can connect to a cluster, check the cluster's health, and "
+        "suggest fixes. The command changes nothing. It exits with status 0 if it finds no "
+        "problem, and with status 1 otherwise.",
     )
     found.add_argument(
         "file",
         nargs="?",
         metavar="server.properties",
-        help="of a node on this machine: look at its directories, process and voters too",
+        help="the settings of a node on this machine; also checks the node's directories, process "
+        "and connections to the voters",
     )
     add_admin_connection(found)
     found.add_argument(
-        "--timeout", type=float, default=3, metavar="SECONDS", help="for each answer (%(default)s)"
+        "--timeout",
+        type=float,
+        default=3,
+        metavar="SECONDS",
+        help="how long to wait for each response (default: %(default)s)",
     )
     found.add_argument(
         "--watch",
         type=float,
         default=8,
         metavar="SECONDS",
-        help="how long groups that are behind and open transactions are watched (%(default)s)",
+        help="how long to observe lagging groups and open transactions (default: %(default)s)",
     )
-    node = found.add_argument_group("how the node of a server.properties is started")
+    node = found.add_argument_group(
+        "options that describe how the node is started (with server.properties)"
+    )
     node.add_argument(
         "--override",
         dest="overrides",
         action="append",
         default=[],
         metavar="KEY=VALUE",
-        help="as for minikafka-broker; may be repeated",
+        help="a setting that is passed to minikafka-broker with --override; may be repeated",
     )
-    node.add_argument("--cluster-id", metavar="ID", help="as for minikafka-broker")
-    node.add_argument("--user", metavar="NAME", help="who runs it (none: who does now, or you)")
+    node.add_argument(
+        "--cluster-id", metavar="ID", help="the --cluster-id that is passed to minikafka-broker"
+    )
+    node.add_argument(
+        "--user",
+        metavar="NAME",
+        help="the system user that runs the node (default: the owner of the running process, or "
+        "the current user)",
+    )
     return found

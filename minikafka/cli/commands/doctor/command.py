@@ -26,11 +26,11 @@ from minikafka.runtime.printable import printable
 
 def run(options: Namespace) -> int:
     if not 0 < options.timeout < math.inf:
-        raise UsageError("--timeout wants more than 0 seconds")
+        raise UsageError("--timeout must be greater than 0")
     if options.file is None and (options.overrides or options.cluster_id or options.user):
-        raise UsageError("--override, --cluster-id and --user go with a server.properties")
+        raise UsageError("--override, --cluster-id and --user require a server.properties file")
     if re.fullmatch(r"[^/]+:[0-9]+", options.file or "") and not Path(options.file).exists():
-        raise UsageError(f"there is no such file; an address goes after -b: -b {options.file}")
+        raise UsageError(f"there is no such file; to check a broker address, use -b {options.file}")
     arguments = configured_arguments(options, ADMIN)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     limits = {"timeout_s": options.timeout, "watch_s": options.watch}
@@ -87,7 +87,7 @@ def _print(report: Report) -> None:
             _paragraph(label, finding.problem)
             _paragraph("    ", finding.remedy)
     for line in report.unseen:
-        _paragraph("not looked at: ", line)
+        _paragraph("not checked: ", line)
 
 
 def _paragraph(lead: str, text: str) -> None:

@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from typing import Final
 
 _DECODERS: Final = {
-    "offsets": "__consumer_offsets: committed offsets and groups",
+    "offsets": "__consumer_offsets (committed offsets and group metadata)",
     "transaction-log": "__transaction_state",
     "cluster-metadata": "__cluster_metadata and its snapshots",
     "share-group-state": "__share_group_state",
@@ -16,14 +16,15 @@ _DECODERS: Final = {
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka dump-log",
-        description="Print what is in log segments, indexes, snapshots and checkpoints.",
-        epilog="Ends with 1 when something is damaged: each damage is a line on stderr.",
+        description="Print the contents of log segments, indexes, snapshots and checkpoints.",
+        epilog="If a file is damaged, the command describes the damage on stderr and exits with "
+        "status 1.",
     )
-    found.add_argument("paths", nargs="*", metavar="FILE", help="files; or --files")
-    found.add_argument("--files", metavar="A,B", help="files, comma-separated")
+    found.add_argument("paths", nargs="*", metavar="FILE", help="the files to print")
+    found.add_argument("--files", metavar="A,B", help="a comma-separated list of files to print")
     found.add_argument("--print-data-log", action="store_true", help="print keys and values")
     found.add_argument(
-        "--deep-iteration", action="store_true", help="print records, not only batches"
+        "--deep-iteration", action="store_true", help="print each record as well as each batch"
     )
     decoders = found.add_mutually_exclusive_group()
     for name, topic in _DECODERS.items():
@@ -32,15 +33,25 @@ def parser() -> ArgumentParser:
             dest="decoder",
             action="store_const",
             const=name,
-            help=f"decode {topic}",
+            help=f"decode the records of {topic}",
         )
-    found.add_argument("--verify-index-only", action="store_true", help="compare, print no entries")
     found.add_argument(
-        "--index-sanity-check", action="store_true", help="check indexes as a starting broker does"
+        "--verify-index-only",
+        action="store_true",
+        help="verify indexes against the log without printing their entries",
     )
-    found.add_argument("--skip-record-metadata", action="store_true", help="keys and values only")
     found.add_argument(
-        "--max-bytes", type=int, metavar="N", help="read N bytes of each log at most"
+        "--index-sanity-check",
+        action="store_true",
+        help="run the index checks that a broker runs at startup",
     )
-    found.add_argument("--json", action="store_true", help="one JSON object a line")
+    found.add_argument(
+        "--skip-record-metadata",
+        action="store_true",
+        help="print only the key and value of each record",
+    )
+    found.add_argument(
+        "--max-bytes", type=int, metavar="N", help="read at most N bytes of each log"
+    )
+    found.add_argument("--json", action="store_true", help="print one JSON object per line")
     return found

@@ -27,7 +27,7 @@ def run(options: Namespace) -> int:
     paths = [*options.paths, *(options.files or "").split(",")]
     paths = [path.strip() for path in paths if path.strip()]
     if not paths:
-        raise UsageError("no files: minikafka dump-log FILE… (--help tells more)")
+        raise UsageError("specify at least one FILE; see `minikafka dump-log --help`")
     findings = Findings()
     dumps = _dumps(options, findings)
     for path in paths:

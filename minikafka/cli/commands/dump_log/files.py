@@ -32,7 +32,7 @@ class LogFile:
         """The offset at the start of the file name. Raises ToolError if the name has no offset."""
         number = self.name.partition(".")[0]
         if not number.isdecimal():
-            raise ToolError(f"{self.path}: the name does not begin with an offset")
+            raise ToolError(f"{self.path}: the file name does not start with an offset")
         return int(number)
 
     def read(self, size: int, position: int) -> bytes:

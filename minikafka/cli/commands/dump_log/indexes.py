@@ -104,10 +104,10 @@ class IndexDump:
         size = len(file.content)
         if size % entry_bytes:
             self._findings.damage(
-                file.path, what, f"its {size} bytes are no multiple of {entry_bytes}"
+                file.path, what, f"the size of {size} bytes is not a multiple of {entry_bytes}"
             )
         elif not sound:
-            self._findings.damage(file.path, what, "its last entry lies before its first")
+            self._findings.damage(file.path, what, "the last entry is smaller than the first")
         else:
             yield _said(file, "passed sanity check")
 

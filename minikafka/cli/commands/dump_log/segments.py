@@ -101,7 +101,9 @@ class SegmentDump:
             self._findings.damage(file.path, f"byte {start}", error.message)
         if left := end - start:
             place = "the end" if end == len(file.content) else f"byte {start}"
-            self._findings.damage(file.path, f"byte {start}", f"{left} bytes are no whole batch")
+            self._findings.damage(
+                file.path, f"byte {start}", f"{left} bytes do not form a complete batch"
+            )
             text = f"Found {left} invalid bytes at {place} of {file.name}"
             yield Note(text, {"kind": "invalid bytes", "position": start, "size": left})
 
@@ -111,7 +113,7 @@ class SegmentDump:
         yield BatchEntry(position, header, is_valid)
         where = f"offset {header.base_offset} at byte {position}"
         if not is_valid:
-            self._findings.damage(file.path, where, "the batch does not fit its CRC")
+            self._findings.damage(file.path, where, "the batch failed its CRC check")
         if self._with_records:
             batch = file.content[position : position + header.size_bytes]
             for record in self._records(file, where, batch):

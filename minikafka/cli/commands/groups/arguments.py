@@ -12,63 +12,106 @@ _TYPES = ("classic", "consumer", "share", "streams")
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
-        "minikafka groups", description="List and describe groups, change and delete their offsets."
+        "minikafka groups",
+        description="List, describe and delete groups, and manage their committed offsets.",
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    listing = actions.add_parser("list", help="groups and their states")
-    listing.add_argument("groups", nargs="*", metavar="GROUP", help="(none: all)")
+    listing = actions.add_parser("list", help="list groups and their states")
     listing.add_argument(
-        "--type", dest="types", action="append", choices=_TYPES, help="only these; may be repeated"
+        "groups", nargs="*", metavar="GROUP", help="the groups to list (default: all)"
     )
     listing.add_argument(
-        "--state", dest="states", action="append", default=[], help="only these; may be repeated"
+        "--type",
+        dest="types",
+        action="append",
+        choices=_TYPES,
+        help="list only groups of this type; may be repeated",
+    )
+    listing.add_argument(
+        "--state",
+        dest="states",
+        action="append",
+        default=[],
+        help="list only groups in this state; may be repeated",
     )
 
-    describing = actions.add_parser("describe", help="offsets and lag; or members")
-    describing.add_argument("groups", nargs="*", metavar="GROUP")
-    describing.add_argument("--all-groups", action="store_true")
-    describing.add_argument("--members", action="store_true", help="members instead of offsets")
+    describing = actions.add_parser(
+        "describe", help="show the offsets and lag of groups, or their members"
+    )
+    describing.add_argument("groups", nargs="*", metavar="GROUP", help="the groups to describe")
+    describing.add_argument("--all-groups", action="store_true", help="describe all groups")
+    describing.add_argument(
+        "--members", action="store_true", help="show members instead of offsets"
+    )
 
-    lagging = actions.add_parser("lag", help="who is behind: groups and their total lag")
-    lagging.add_argument("groups", nargs="*", metavar="GROUP", help="(none: all)")
+    lagging = actions.add_parser("lag", help="show the total lag of each group, largest first")
+    lagging.add_argument(
+        "groups", nargs="*", metavar="GROUP", help="the groups to show (default: all)"
+    )
 
-    deleting = actions.add_parser("delete", help="delete groups without members")
-    deleting.add_argument("groups", nargs="+", metavar="GROUP")
+    deleting = actions.add_parser("delete", help="delete groups that have no members")
+    deleting.add_argument("groups", nargs="+", metavar="GROUP", help="the groups to delete")
     add_yes(deleting)
 
     resetting = actions.add_parser(
-        "reset-offsets", help="set offsets of a group without members; shows them unless --execute"
+        "reset-offsets",
+        help="reset the offsets of a group that has no members; only prints the plan unless "
+        "--execute is given",
     )
-    resetting.add_argument("group", metavar="GROUP")
-    _add_topics(resetting, "(none: all that the group has offsets of)")
+    resetting.add_argument("group", metavar="GROUP", help="the group id")
+    _add_topics(resetting, "(default: all partitions with committed offsets)")
     target = resetting.add_mutually_exclusive_group(required=True)
-    target.add_argument("--to-earliest", action="store_true")
-    target.add_argument("--to-latest", action="store_true")
-    target.add_argument("--to-current", action="store_true", help="what is stored, within the log")
-    target.add_argument("--to-offset", type=int, metavar="OFFSET")
-    target.add_argument("--shift-by", type=int, metavar="N", help="forwards, or back if negative")
-    target.add_argument("--to-timestamp", type=int, metavar="MS", help="ms since 1970")
+    target.add_argument("--to-earliest", action="store_true", help="reset to the start of the log")
+    target.add_argument("--to-latest", action="store_true", help="reset to the end of the log")
+    target.add_argument(
+        "--to-current",
+        action="store_true",
+        help="keep the committed offsets, but move any that are out of range into the log",
+    )
+    target.add_argument("--to-offset", type=int, metavar="OFFSET", help="reset to this offset")
+    target.add_argument(
+        "--shift-by",
+        type=int,
+        metavar="N",
+        help="move the offsets forward by N, or back if N is negative",
+    )
+    target.add_argument(
+        "--to-timestamp",
+        type=int,
+        metavar="MS",
+        help="reset to a time in milliseconds since the epoch",
+    )
     target.add_argument(
         "--to-datetime",
         metavar="TIME",
-        help="such as 2026-01-31T12:00:00.000 (UTC, or +02:00), or -2h",
+        help="reset to a date such as 2026-01-31T12:00:00.000 (UTC unless it has a suffix such as "
+        "+02:00), or a relative time such as -2h",
     )
     target.add_argument(
-        "--from-file", metavar="FILE", help="as export-offsets, Kafka's --export or rpk has them"
+        "--from-file",
+        metavar="FILE",
+        help="read offsets from a file written by export-offsets, kafka-consumer-groups --export "
+        "or rpk",
     )
-    target.add_argument("--to-group", metavar="GROUP", help="the offsets that this group has")
+    target.add_argument(
+        "--to-group", metavar="GROUP", help="copy the committed offsets of this other group"
+    )
     resetting.add_argument(
-        "--type", choices=("consumer", "share"), help="of a group that is not there yet"
+        "--type",
+        choices=("consumer", "share"),
+        help="the type of the group, if the group does not exist yet",
     )
-    resetting.add_argument("--execute", action="store_true", help="do it")
+    resetting.add_argument("--execute", action="store_true", help="commit the new offsets")
 
-    exporting = actions.add_parser("export-offsets", help="print offsets for --from-file")
-    exporting.add_argument("group", metavar="GROUP")
-    _add_topics(exporting, "(none: all)")
+    exporting = actions.add_parser(
+        "export-offsets", help="print a group's offsets in the format of reset-offsets --from-file"
+    )
+    exporting.add_argument("group", metavar="GROUP", help="the group id")
+    _add_topics(exporting, "(default: all)")
 
-    forgetting = actions.add_parser("delete-offsets", help="forget offsets of a group")
-    forgetting.add_argument("group", metavar="GROUP")
+    forgetting = actions.add_parser("delete-offsets", help="delete committed offsets of a group")
+    forgetting.add_argument("group", metavar="GROUP", help="the group id")
     _add_topics(forgetting, "", required=True)
     for action in (listing, describing, lagging, deleting):
         add_regex(action, "-r")

@@ -23,7 +23,7 @@ _OFFSET_COLUMNS: Final = ("topic", "partition", "offset", "end", "lag", "member"
 
 def run(options: Namespace) -> int:
     if options.action == "describe" and bool(options.groups) == options.all_groups:
-        raise UsageError("which GROUP? Name some, or give --all-groups")
+        raise UsageError("specify either GROUP names or --all-groups")
     return run_survey(options, _ACTIONS)
 
 
@@ -159,7 +159,10 @@ async def _delete(survey: Survey, options: Namespace) -> None:
     names = options.groups
     if options.regex:
         names = [each.group_id for each in await groups_matching(survey, names)]
-        what = f"This deletes {counted(len(names), 'group')} and all offsets: {', '.join(names)}."
+        what = (
+            f"This deletes {counted(len(names), 'group')}, including all committed offsets: "
+            f"{', '.join(names)}."
+        )
         await confirm(what, yes=options.yes)
     deleted = await survey.each(
         names, "group {}".format, lambda name, ms: survey.admin.delete_group(name, timeout_ms=ms)

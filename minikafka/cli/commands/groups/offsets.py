@@ -50,11 +50,17 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
     if isinstance(target, ToOffsets):
         for place, _, after in plan.changes:
             if (asked := target.offsets[place]) != after:
-                tell(f"minikafka groups: {partition_name(place)} has no offset {asked}: {after}")
+                tell(
+                    f"minikafka groups: offset {asked} is out of range for "
+                    f"{partition_name(place)}; using {after} instead"
+                )
     if options.execute and not is_executed:
         # A partial reset could not be completed by a second run, because `--shift-by` would then
         # shift the other partitions twice.
-        raise ToolError("nothing was changed; --topic TOPIC:1,2 names the partitions that can be")
+        raise ToolError(
+            "nothing was changed, because some partitions are unavailable; select the available "
+            "ones with --topic TOPIC:1,2"
+        )
 
 
 async def _target(survey: Survey, options: Namespace) -> ResetTarget:
@@ -84,7 +90,7 @@ async def export_offsets(survey: Survey, options: Namespace) -> None:
             p: offsets[p] for p in await places_named(survey, options.topics) if p in offsets
         }
     if not offsets:
-        raise ToolError(f"{options.group} has no offsets")
+        raise ToolError(f"the group {options.group} has no committed offsets")
     if options.json:
         print_json(partitions_document("offset", offsets))
     else:
@@ -105,7 +111,7 @@ async def delete_offsets(survey: Survey, options: Namespace) -> None:
     if group.protocol_type != SHARE:
         await admin.delete_group_offsets(name, places)
     elif any(":" in word for word in options.topics):
-        raise UsageError("a share group forgets whole topics only")
+        raise UsageError("offsets of a share group can only be deleted for whole topics")
     else:
         await admin.delete_share_group_offsets(name, dict.fromkeys(options.topics))
     if options.json:

@@ -9,13 +9,15 @@ def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka monitoring",
         description="Write prometheus.yml and alerts.yml for Prometheus, and dashboard.json for "
-        "Grafana. Files that exist are never replaced.",
+        "Grafana. Existing files are never overwritten.",
     )
-    found.add_argument("directory", metavar="DIR", help="where they go; it is made if need be")
+    found.add_argument(
+        "directory", metavar="DIR", help="the output directory, which is created if necessary"
+    )
     found.add_argument(
         "targets",
         nargs="*",
         metavar="HOST:PORT",
-        help="the --metrics-port of each node (default: 127.0.0.1:9404)",
+        help="the address of each node's --metrics-port (default: 127.0.0.1:9404)",
     )
     return found

@@ -22,9 +22,9 @@ def run(options: Namespace) -> int:
     directory = Path(options.directory)
     for target in options.targets:
         if not re.fullmatch(r"[^\s/,]+:\d+", target):
-            raise UsageError(f"a node is named as HOST:PORT, not {target!r}")
+            raise UsageError(f"a node's address must be HOST:PORT, not {target!r}")
     if there := [name for name in _NAMES if (directory / name).exists()]:
-        raise ToolError(f"{directory} has {', '.join(there)} already; nothing was written")
+        raise ToolError(f"{directory} already contains {', '.join(there)}; nothing was written")
     directory.mkdir(parents=True, exist_ok=True)
     for name in _NAMES:
         text = (files("minikafka.server.metrics") / "files" / name).read_text(encoding="utf-8")

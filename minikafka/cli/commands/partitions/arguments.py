@@ -10,30 +10,36 @@ from minikafka.cli.connecting.arguments import add_admin_connection, add_regex, 
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
-        "minikafka partitions", description="Move replicas, change their number, elect leaders."
+        "minikafka partitions",
+        description="Reassign replicas, change replication factors and elect leaders.",
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
     reassigning = actions.add_parser(
-        "reassign", help="spread replicas or change their number; shows a plan unless --execute"
+        "reassign",
+        help="rebalance replicas or change the replication factor; only prints the plan unless "
+        "--execute is given",
     )
-    _add_topics(reassigning, "or --all, or --from-file")
+    _add_topics(reassigning, "the partitions to reassign (or use --all or --from-file)")
     _add_reassigning(reassigning)
 
-    moves = actions.add_parser("moves", help="the moves under way, and how far they are")
+    moves = actions.add_parser("moves", help="show the progress of running reassignments")
     moves.add_argument(
-        "--wait", action="store_true", help="until they have ended; then remove their throttle"
+        "--wait",
+        action="store_true",
+        help="wait until the reassignments finish, then remove their throttle",
     )
 
-    cancelling = actions.add_parser("cancel", help="take back moves that are under way")
-    _add_topics(cancelling, "(none: all)")
+    cancelling = actions.add_parser("cancel", help="cancel running reassignments")
+    _add_topics(cancelling, "the partitions whose reassignments to cancel (default: all)")
 
-    electing = actions.add_parser("elect", help="let the preferred replicas lead again")
-    _add_topics(electing, "(none: all)")
+    electing = actions.add_parser("elect", help="move leadership back to the preferred replicas")
+    _add_topics(electing, "the partitions that need an election (default: all)")
     electing.add_argument(
         "--unclean",
         action="store_true",
-        help="instead, where there is no leader, let any replica lead; what it lacks is lost",
+        help="instead, elect an out-of-sync replica for partitions without a leader; records that "
+        "the replica lacks are lost",
     )
     add_yes(electing)
     for action in actions.choices.values():
@@ -47,7 +53,8 @@ def add_throttle(parser: ArgumentParser) -> None:
         "--throttle",
         type=_rate,
         metavar="BYTES",
-        help="per second and broker while replicas are copied, such as 500000 or 10M",
+        help="limit replica copying to this many bytes per second per broker, such as 500000 or "
+        "10M",
     )
 
 
@@ -57,44 +64,60 @@ def _add_topics(parser: ArgumentParser, otherwise: str) -> None:
 
 
 def _add_reassigning(parser: ArgumentParser) -> None:
-    parser.add_argument("--all", action="store_true", help="every topic, Kafka's own too")
     parser.add_argument(
-        "-r", "-R", "--replication-factor", type=_positive, metavar="N", help="(now: as it is)"
+        "--all", action="store_true", help="reassign all topics, including internal topics"
+    )
+    parser.add_argument(
+        "-r",
+        "-R",
+        "--replication-factor",
+        type=_positive,
+        metavar="N",
+        help="the new replication factor (default: unchanged)",
     )
     parser.add_argument(
         "--brokers",
         "--broker-list",
         type=_broker_ids,
         metavar="ID,ID",
-        help="spread the replicas over these alone (now: all)",
+        help="place replicas only on these brokers (default: all)",
     )
     parser.add_argument(
         "--from-file",
         "--reassignment-json-file",
         metavar="FILE",
-        help="a plan, as --json and kafka-reassign-partitions print it",
+        help="read the plan from a file written by --json or kafka-reassign-partitions",
     )
-    parser.add_argument("--execute", action="store_true", help="do it, and wait until it is done")
-    parser.add_argument("--no-wait", action="store_true", help="only start it; see `moves --wait`")
+    parser.add_argument(
+        "--execute", action="store_true", help="run the plan and wait until it has finished"
+    )
+    parser.add_argument(
+        "--no-wait",
+        action="store_true",
+        help="start the plan without waiting; use `minikafka partitions moves --wait` later",
+    )
     add_throttle(parser)
     add_yes(parser)
 
 
 def _positive(text: str) -> int:
     if not text.isdecimal() or not int(text):
-        raise ArgumentTypeError(f"a number from 1 on, not {text!r}")
+        raise ArgumentTypeError(f"expected a positive integer, not {text!r}")
     return int(text)
 
 
 def _rate(text: str) -> int:
     found = re.fullmatch(r"([1-9][0-9]{0,14})(?:([KMG])i?B?)?", text)
     if found is None:
-        raise ArgumentTypeError(f"bytes, or KiB, MiB or GiB as in 10M; not {text!r}")
+        raise ArgumentTypeError(
+            "expected a number of bytes with an optional K, M or G suffix, such as 10M, not "
+            f"{text!r}"
+        )
     return int(found[1]) << 10 * " KMG".index(found[2] or " ")
 
 
 def _broker_ids(text: str) -> list[int]:
     words = text.replace(",", " ").split()
     if not words or not all(word.isdecimal() for word in words):
-        raise ArgumentTypeError(f"broker ids, as in 1,2,3; not {text!r}")
+        raise ArgumentTypeError(f"expected broker ids such as 1,2,3, not {text!r}")
     return list(dict.fromkeys(map(int, words)))

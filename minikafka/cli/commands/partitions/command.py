@@ -40,9 +40,11 @@ from minikafka_client import TopicPartition
 def run(options: Namespace) -> int:
     if options.action == "reassign":
         if [bool(options.topics), options.all, options.from_file is not None].count(True) != 1:
-            raise UsageError("which partitions? One of TOPIC…, --all and --from-file")
+            raise UsageError("select partitions with exactly one of TOPIC, --all and --from-file")
         if options.from_file is not None and (options.replication_factor or options.brokers):
-            raise UsageError("--from-file names the replicas itself")
+            raise UsageError(
+                "--from-file cannot be combined with --replication-factor or --brokers"
+            )
     return run_survey(options, _ACTIONS)
 
 
@@ -52,20 +54,26 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
         print_json(plan_json(moves))
     else:
         print_plan(moves)
-    summary = await plan_summary(survey, moves) if moves else "Nothing is to move"
+    summary = await plan_summary(survey, moves) if moves else "No replicas need to move"
     if not options.execute:
-        tell(f"{summary}.{' --execute does it.' if moves else ''}")
+        tell(f"{summary}.{' Add --execute to run this plan.' if moves else ''}")
         return
     fewer = sum(len(move.after) < len(move.before) for move in moves)
     if fewer:
-        await confirm(f"{summary}; {fewer:,} will have fewer replicas.", yes=options.yes)
+        await confirm(
+            f"{summary}. This lowers the replication factor of {fewer:,} partition(s).",
+            yes=options.yes,
+        )
     else:
         tell(f"{summary}.")
     moves += under_way
     await start(survey, moves, options.throttle)
     if options.no_wait:
         if options.throttle is not None:
-            tell("`minikafka partitions moves --wait` removes the throttle when they have moved.")
+            tell(
+                "Run `minikafka partitions moves --wait` to remove the throttle when the "
+                "reassignments have finished."
+            )
     else:
         await finish(survey, moves, places, options.throttle)
 
@@ -108,9 +116,9 @@ async def _moves(survey: Survey, options: Namespace) -> None:
         print_json(document)
         return
     if not moves:
-        tell("Nothing moves.")
+        tell("No reassignments are running.")
     print_table(
-        ("topic", "partition", "before", "after", "copied", "of bytes"),
+        ("topic", "partition", "before", "after", "bytes copied", "bytes total"),
         [
             (*move.place, joined(move.before), joined(move.after), *sizes)
             for move, *sizes in progress
@@ -129,7 +137,7 @@ async def _cancel(survey: Survey, options: Namespace) -> None:
         print_json(partitions_document("replicas", {p: move.before for p, move in moving.items()}))
     else:
         rows = [(*place, joined(move.before)) for place, move in moving.items()]
-        print_table(("topic", "partition", "stays on"), rows)
+        print_table(("topic", "partition", "replicas"), rows)
 
 
 async def _elect(survey: Survey, options: Namespace) -> None:
@@ -141,14 +149,20 @@ async def _elect(survey: Survey, options: Namespace) -> None:
     if options.unclean and planned:
         names = some_of([partition_name(place) for place in planned])
         await confirm(
-            f"This lets replicas that are out of sync lead {counted(len(planned), 'partition')}; "
-            f"records that they lack are lost for good: {names}.",
+            "This elects out-of-sync replicas as leaders of "
+            f"{counted(len(planned), 'partition')}. Records that these replicas lack will be lost "
+            f"permanently: {names}.",
             yes=options.yes,
         )
     if not planned:
         tell("No partition needs an election.")
     held = await elect_leaders(survey, planned, unclean=options.unclean)
-    columns = {"topic": "topic", "partition": "partition", "led by": "before", "now by": "after"}
+    columns = {
+        "topic": "topic",
+        "partition": "partition",
+        "old leader": "before",
+        "new leader": "after",
+    }
     print_rows(columns, [(*e.place, e.before, e.after) for e in held], as_json=options.json)
 
 

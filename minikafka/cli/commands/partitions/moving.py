@@ -31,7 +31,7 @@ def plan_json(moves: Collection[Move]) -> dict[str, Any]:
 def print_plan(moves: Collection[Move]) -> None:
     """Print a reassignment plan as a table."""
     print_table(
-        ("topic", "partition", "before", "after", "copied to"),
+        ("topic", "partition", "before", "after", "new replicas"),
         [(*m.place, joined(m.before), joined(m.after), joined(m.adding) or None) for m in moves],
     )
 
@@ -99,7 +99,7 @@ async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
             progress = await move_progress(survey.aside(), left) if left else []
             missing = sum(each.total_bytes - each.copied_bytes for each in progress)
             done = f"{len(moves) - len(left):,} of {counted(len(moves), 'partition')} moved"
-            sys.stderr.write(f"\r{done}, {size_text(missing)} to go\x1b[K")
+            sys.stderr.write(f"\r{done}, {size_text(missing)} remaining\x1b[K")
             sys.stderr.flush()
 
     left = list(moves)
@@ -110,7 +110,8 @@ async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
             sys.stderr.write("\n")
         if left:
             tell(
-                "The moves go on: `minikafka partitions moves --wait` waits for them and removes "
-                "their throttle, `minikafka partitions cancel` takes them back."
+                "The reassignments are still running. Run `minikafka partitions moves --wait` to "
+                "wait for them and remove their throttle, or `minikafka partitions cancel` to "
+                "cancel them."
             )
     return left

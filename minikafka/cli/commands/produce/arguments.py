@@ -9,14 +9,27 @@ from minikafka.cli.connecting.arguments import add_connection
 
 def parser() -> ArgumentParser:
     found = ArgumentParser(
-        "minikafka produce", description="Write records from stdin, by default one a line."
+        "minikafka produce",
+        description="Read records from stdin and send them to a topic. By default, each line is "
+        "one record.",
     )
-    found.add_argument("topic", nargs="?", metavar="TOPIC", help="may be left out with --json")
+    found.add_argument(
+        "topic", nargs="?", metavar="TOPIC", help="the topic to write to; optional with --json"
+    )
     add_connection(found)
     found.add_argument("-k", "--key", help="the key of every record")
-    found.add_argument("-K", "--key-delimiter", metavar="TEXT", help="what parts key from value")
     found.add_argument(
-        "-D", "--delimiter", default="\\n", metavar="TEXT", help=r"ends a record (now: \n)"
+        "-K",
+        "--key-delimiter",
+        metavar="TEXT",
+        help="the text that separates the key from the value",
+    )
+    found.add_argument(
+        "-D",
+        "--delimiter",
+        default="\\n",
+        metavar="TEXT",
+        help="the text that ends each record (default: \\n)",
     )
     found.add_argument(
         "-H",
@@ -25,16 +38,21 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="a header of every record, NAME alone for a null value; may be repeated",
+        help="add this header to every record (NAME without a value adds a null header); may be "
+        "repeated",
     )
-    found.add_argument("-p", "--partition", type=int, help="the partition of every record")
+    found.add_argument("-p", "--partition", type=int, help="send every record to this partition")
     found.add_argument(
         "-z",
         "--compression",
         choices=("none", "gzip", "snappy", "lz4", "zstd"),
-        help="the codec of the batches",
+        help="the compression codec",
     )
-    found.add_argument("--acks", choices=("all", "-1", "0", "1"), help="who must have a record")
+    found.add_argument(
+        "--acks",
+        choices=("all", "-1", "0", "1"),
+        help="how many replicas must acknowledge each record",
+    )
     found.add_argument(
         "-Z", "--null", action="store_true", help="send empty values and keys as null"
     )
@@ -42,16 +60,19 @@ def parser() -> ArgumentParser:
     layout.add_argument(
         "-f",
         "--format",
-        help=r"what a record looks like, as `consume -f` prints it: '%%k\t%%s\n'",
+        help="the input format of a record, with the tokens of `consume -f`, such as "
+        "'%%k\\t%%s\\n'",
     )
     layout.add_argument(
         "--json",
         "-J",
         action="store_true",
-        help="a JSON object a line, of `consume --json` or `kcat -J`",
+        help="read one JSON object per line, as written by `consume --json` or `kcat -J`",
     )
     found.add_argument(
-        "--copy", action="store_true", help="write to TOPIC, whichever topic a line names"
+        "--copy",
+        action="store_true",
+        help="send all records to TOPIC, even if a line names another topic",
     )
-    found.add_argument("-q", "--quiet", action="store_true", help="no progress on a terminal")
+    found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
     return found

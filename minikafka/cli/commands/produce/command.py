@@ -33,9 +33,9 @@ _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF
 
 def run(options: Namespace) -> int:
     if options.topic is None and not options.json:
-        raise UsageError("which TOPIC? (only --json can name it line by line)")
+        raise UsageError("specify a TOPIC; it may only be omitted with --json")
     if options.topic is None and options.copy:
-        raise UsageError("--copy: to which TOPIC?")
+        raise UsageError("--copy requires a TOPIC")
     return run_async(_Production(options).run())
 
 
@@ -105,13 +105,13 @@ class _Production:
         """
         if is_first and parts[0].startswith(_BYTE_ORDER_MARKS):
             self._warn(
-                "the input begins with a byte-order mark (BOM), which goes into the first record; "
-                "save it as UTF-8 without one"
+                "the input starts with a byte-order mark (BOM), which becomes part of the first "
+                "record; save the file as UTF-8 without a BOM"
             )
         if self._delimiter.endswith(b"\n") and b"\r\n" in b"\n".join([*parts, b""]):
             self._warn(
-                r"lines end with a carriage return (CR), which goes into the records; "
-                r"-D '\r\n' leaves it out"
+                "lines end with a carriage return (CR), which becomes part of each record; use "
+                "-D '\\r\\n' to remove it"
             )
 
     def _warn(self, text: str) -> None:
@@ -136,9 +136,12 @@ class _Production:
         given, named = self._options.topic, line.topic or self._options.topic
         topic = given if given is not None and (line.is_copy or self._options.copy) else named
         if given not in (None, topic):
-            self._warn(f"lines that name a topic go there, not to {given}; --copy changes that")
+            self._warn(
+                f"lines that name a topic are sent to that topic, not to {given}; use --copy to "
+                f"send them all to {given}"
+            )
         if topic is None:
-            raise ToolError(f"record {self._line}: no topic, and no TOPIC was given")
+            raise ToolError(f"record {self._line} does not name a topic, and no TOPIC was given")
         count = self._partitions.get(topic) or await self._find(producer, topic)
         partition = line.partition
         is_elsewhere = topic != named and (
@@ -201,14 +204,14 @@ def _parser(options: Namespace) -> tuple[Parse, bytes]:
         return compile_input(options.format)
     delimiter = unescape(options.delimiter)
     if not delimiter:
-        raise UsageError("-D: an empty text parts nothing")
+        raise UsageError("the delimiter of -D must not be empty")
     if options.json:
         return parse_record, delimiter
     if options.key_delimiter is None:
         return Line, delimiter
     between = unescape(options.key_delimiter)
     if not between:
-        raise UsageError("-K: an empty text parts nothing")
+        raise UsageError("the delimiter of -K must not be empty")
 
     def split(part: bytes) -> Line:
         key, found, value = part.partition(between)

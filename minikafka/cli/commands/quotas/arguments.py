@@ -18,26 +18,31 @@ def parser() -> ArgumentParser:
     """
     found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
-    describing = actions.add_parser("describe", aliases=["list"], help="all, or those of an entity")
-    altering = actions.add_parser("alter", help="set and delete those of an entity")
+    describing = actions.add_parser(
+        "describe", aliases=["list"], help="show all quotas, or those of one entity"
+    )
+    altering = actions.add_parser("alter", help="set or delete the quotas of an entity")
     for option, value, meaning in (
-        ("--set", "KEY=NUMBER", "such as producer_byte_rate=1048576"),
-        ("--delete", "KEY", "no limit of its own"),
+        ("--set", "KEY=NUMBER", "set a quota, such as producer_byte_rate=1048576"),
+        ("--delete", "KEY", "delete a quota"),
     ):
         altering.add_argument(
             option, action="append", default=[], metavar=value, help=f"{meaning}; may be repeated"
         )
-    altering.add_argument("--validate-only", action="store_true", help="ask, but do not change")
+    altering.add_argument(
+        "--validate-only", action="store_true", help="validate the changes without applying them"
+    )
     for action in (describing, altering):
         for kind in ENTITY_TYPES:
             either = action.add_mutually_exclusive_group()
-            either.add_argument(f"--{kind}", dest=kind, metavar="NAME", help=f"this {kind}")
+            either.add_argument(f"--{kind}", dest=kind, metavar="NAME", help=f"select this {kind}")
             either.add_argument(
                 f"--{kind}-defaults",
                 dest=kind,
                 action="store_const",
                 const=True,
-                help=f"each {kind} that has no quota of its own",
+                help=f"select the default quota, which applies to every {kind} without a specific "
+                "quota",
             )
         add_admin_connection(action)
     return found

@@ -37,11 +37,14 @@ async def _describe(admin: Admin, options: Namespace) -> int:
 async def _alter(admin: Admin, options: Namespace) -> int:
     changes = {key: _number(key, text) for key, text in key_values(options.set, "--set").items()}
     if not (entity := _entity(options)):
-        raise UsageError("of whom? --user, --client-id, --ip, or their -defaults")
+        raise UsageError(
+            "specify an entity with --user, --client-id, --ip, --user-defaults, "
+            "--client-id-defaults or --ip-defaults"
+        )
     if not changes and not options.delete:
-        raise UsageError("nothing to change: --set or --delete")
+        raise UsageError("nothing to change; specify --set or --delete")
     if both := sorted(changes.keys() & options.delete):
-        raise UsageError(f"{both[0]} is both set and deleted")
+        raise UsageError(f"{both[0]} cannot be both set and deleted")
     await admin.alter_client_quotas(
         entity, changes | dict.fromkeys(options.delete), validate_only=options.validate_only
     )
@@ -67,7 +70,7 @@ def _number(key: str, text: str) -> float:
     except ValueError:
         number = math.nan
     if not math.isfinite(number):
-        raise UsageError(f"{key} wants a number, not {text!r}")
+        raise UsageError(f"{key} must be a number, not {text!r}")
     return number
 
 

@@ -79,7 +79,7 @@ def run(options: Namespace) -> int:
 
 def _paths_to_repair(options: Namespace) -> list[str]:
     if bool(options.paths) == bool(options.config):
-        raise UsageError("name either directories or the node's server.properties (-c)")
+        raise UsageError("specify either directories or the node's server.properties (-c)")
     return list(options.paths or _settings(options.config).log_dirs)
 
 
@@ -109,7 +109,7 @@ def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
 
 def _format(settings: BrokerSettings, options: Namespace) -> int:
     if not options.cluster_id.strip() or "\n" in options.cluster_id:
-        raise UsageError("--cluster-id: an empty text names no cluster")
+        raise UsageError("--cluster-id must be a non-empty, single-line id")
     levels = first_levels(options.release_version, options.features)
     dynamic = options.standalone or options.initial_controllers or options.no_initial_controllers
     _check_quorum(settings, options)
@@ -230,7 +230,9 @@ def _voter(word: str, listener: str) -> Voter:
     address, _, directory = rest.rpartition(":")
     endpoint = parse_host_and_port(address)
     if not at or not node_id.isdecimal() or endpoint is None:
-        raise UsageError(f"--initial-controllers {word}: id@host:port:directory-id")
+        raise UsageError(
+            f"invalid --initial-controllers entry {word}: expected id@host:port:directory-id"
+        )
     try:
         directory_id = parse_uuid(directory)
     except ValueError as error:
@@ -277,8 +279,8 @@ def _info(settings: BrokerSettings, *, as_json: bool) -> int:
             first = meta
         elif (meta.cluster_id, meta.node_id) != (first.cluster_id, first.node_id):
             problems.append(
-                f"{path} belongs to node {meta.node_id} of cluster {meta.cluster_id}, "
-                f"{found[0]} to node {first.node_id} of cluster {first.cluster_id}."
+                f"{path} belongs to node {meta.node_id} of cluster {meta.cluster_id}, but "
+                f"{found[0]} belongs to node {first.node_id} of cluster {first.cluster_id}."
             )
     disk.close()
     values = None if first is None else _values(first)

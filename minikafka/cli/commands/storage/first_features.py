@@ -32,7 +32,7 @@ def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]
     for word in features:
         name, equals, level = word.partition("=")
         if not equals or not level.isdecimal():
-            raise UsageError(f"--feature wants FEATURE=LEVEL, not {word!r}")
+            raise UsageError(f"--feature expects FEATURE=LEVEL, not {word!r}")
         if name == METADATA_VERSION and release is not None:
             raise UsageError("use --release-version or --feature metadata.version, not both")
         given[name] = _supported(name, int(level))
@@ -54,8 +54,8 @@ def check_kraft_version(levels: dict[str, int], *, dynamic: bool) -> None:
     given = levels.pop(KRAFT_VERSION, None)
     if given is not None and (given == 1) != dynamic:
         raise ToolError(
-            f"kraft.version {given} does not fit: it is 1 with --standalone, "
-            "--initial-controllers or --no-initial-controllers, else 0."
+            f"kraft.version {given} contradicts the other options: it must be 1 with "
+            "--standalone, --initial-controllers or --no-initial-controllers, and 0 otherwise."
         )
 
 
@@ -64,7 +64,9 @@ def _supported(name: str, level: int, table: Mapping[str, tuple[int, int]] = SUP
         raise ToolError(f"Unsupported feature: {name}. Supported features are: {_names(table)}")
     lowest, highest = table[name]
     if not lowest <= level <= highest:
-        raise ToolError(f"{name} {level}: this version supports {lowest} to {highest}.")
+        raise ToolError(
+            f"{name} {level} is not supported: this version supports levels {lowest} to {highest}."
+        )
     return level
 
 

@@ -45,7 +45,7 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
             try:
                 stack.callback(disk.lock(f"{log_directory}/{LOCK_FILE}").release)
             except BlockingIOError:
-                raise ToolError(f"{log_directory} is in use: stop its node first") from None
+                raise ToolError(f"{log_directory} is in use; stop the node first") from None
             found += _examine(disk, log_directory, names)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
         told = sys.stderr if options.json else sys.stdout
@@ -60,10 +60,10 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
     if options.json:
         print_json({"partitions": len(found), "losses": losses, "repaired": is_repaired})
     elif is_repaired:
-        sys.stdout.write("Skipped. The damaged bytes are kept in:\n")
+        sys.stdout.write("The corrupt batches were skipped. The damaged bytes are kept in:\n")
         sys.stdout.writelines(f"  {loss['keptIn']}\n" for loss in losses)
     else:
-        nothing = f"Nothing is damaged; partitions read: {len(found)}."
+        nothing = f"No damage was found. Partitions checked: {len(found)}."
         sys.stdout.write("Nothing was changed.\n" if losses else f"{nothing}\n")
     return OK if is_repaired or not losses else FAILED
 
@@ -77,14 +77,14 @@ def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
     for path in (Path(each).resolve(strict=True) for each in paths):
         if path.name.startswith(f"{METADATA_TOPIC}-"):
             raise ToolError(
-                f"{path}: no record of the metadata can be skipped; see docs/durability.md"
+                f"{path}: records of the metadata log cannot be skipped; see docs/durability.md"
             )
         if (path / META_PROPERTIES).exists():
             wanted.setdefault(str(path), set()).add("")
         elif (path.parent / META_PROPERTIES).exists():
             wanted.setdefault(str(path.parent), set()).add(path.name)
         else:
-            raise ToolError(f"{path} is neither a log directory nor a partition in one")
+            raise ToolError(f"{path} is neither a log directory nor a partition directory")
     return wanted
 
 
@@ -95,7 +95,7 @@ def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found
     found, _, _ = scan_partitions(disk, log_directory, was_clean=was_clean)
     partitions = {Path(partition.path).name: partition for partition in found}
     if unknown := names - {"", *partitions}:
-        raise ToolError(f"{log_directory}/{min(unknown)} is not the folder of a partition")
+        raise ToolError(f"{log_directory}/{min(unknown)} is not a partition directory")
     for name, partition in partitions.items():
         if names & {"", name}:
             log = LogRepair(disk, partition.path, ends.get((partition.topic, partition.partition)))
@@ -122,12 +122,15 @@ def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
 def _lines(loss: dict[str, Any]) -> Iterator[str]:
     lost = "offsets {firstOffset} to {lastOffset} are" if loss["offsets"] else "no offset is"
     yield f"{{topic}}-{{partition}}: {lost} lost".format_map(loss)
-    yield "  {file}: {size} bytes from byte {position} on: {reason}".format_map(loss)
+    yield "  {file}: {size} bytes starting at byte {position}: {reason}".format_map(loss)
     for producer in loss["openProducers"]:
-        yield f"  producer {producer} had a transaction open; if its commit was here, it may hang"
+        yield (
+            f"  producer {producer} had an open transaction, which may hang if its commit marker "
+            "was in the damaged bytes"
+        )
 
 
 def _is_wanted(options: Namespace) -> bool:
     if options.yes or not is_somebody_there():
         return True
-    return asyncio.run(is_agreed("Skip these offsets for good?"))
+    return asyncio.run(is_agreed("Skip these offsets permanently?"))

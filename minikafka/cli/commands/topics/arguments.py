@@ -13,17 +13,42 @@ def parser() -> ArgumentParser:
     )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    listing = actions.add_parser("list", help="the names of topics")
-    listing.add_argument("topics", nargs="*", metavar="TOPIC", help="(none: all)")
-    listing.add_argument("--internal", action="store_true", help="Kafka's own as well")
+    listing = actions.add_parser("list", help="list topic names")
+    listing.add_argument(
+        "topics", nargs="*", metavar="TOPIC", help="the topics to list (default: all)"
+    )
+    listing.add_argument("--internal", action="store_true", help="include internal topics")
 
-    describing = actions.add_parser("describe", help="partitions, replicas, changed configs")
-    describing.add_argument("topics", nargs="*", metavar="TOPIC", help="(none: all but internal)")
+    describing = actions.add_parser(
+        "describe", help="show partitions, replicas and config overrides"
+    )
+    describing.add_argument(
+        "topics",
+        nargs="*",
+        metavar="TOPIC",
+        help="the topics to describe (default: all except internal topics)",
+    )
 
-    creating = actions.add_parser("create", help="make a topic")
-    creating.add_argument("topic", metavar="TOPIC")
-    creating.add_argument("-p", "-P", "--partitions", type=int, default=-1, metavar="N")
-    creating.add_argument("-r", "-R", "--replication-factor", type=int, default=-1, metavar="N")
+    creating = actions.add_parser("create", help="create a topic")
+    creating.add_argument("topic", metavar="TOPIC", help="the name of the topic")
+    creating.add_argument(
+        "-p",
+        "-P",
+        "--partitions",
+        type=int,
+        default=-1,
+        metavar="N",
+        help="the number of partitions (default: the broker's num.partitions)",
+    )
+    creating.add_argument(
+        "-r",
+        "-R",
+        "--replication-factor",
+        type=int,
+        default=-1,
+        metavar="N",
+        help="the number of replicas (default: the broker's default.replication.factor)",
+    )
     creating.add_argument(
         "-c",
         "--topic-config",
@@ -31,37 +56,59 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="KEY=VALUE",
-        help="a config of the topic; may be repeated",
+        help="set a topic config; may be repeated",
     )
     creating.add_argument(
         "--replica-assignment",
         metavar="A:B,C:D",
-        help="broker ids of each partition's replicas, partitions parted by commas",
+        help="the broker ids of each partition's replicas, with colons between replicas and "
+        "commas between partitions",
     )
-    creating.add_argument("--if-not-exists", action="store_true")
-    creating.add_argument("--validate-only", action="store_true", help="ask, but do not create")
+    creating.add_argument(
+        "--if-not-exists", action="store_true", help="succeed even if the topic already exists"
+    )
+    creating.add_argument(
+        "--validate-only",
+        action="store_true",
+        help="validate the request without creating the topic",
+    )
 
     deleting = actions.add_parser("delete", help="delete topics and their records")
-    deleting.add_argument("topics", nargs="+", metavar="TOPIC")
-    deleting.add_argument("--if-exists", action="store_true")
+    deleting.add_argument("topics", nargs="+", metavar="TOPIC", help="the names of the topics")
+    deleting.add_argument(
+        "--if-exists", action="store_true", help="ignore topics that do not exist"
+    )
     add_yes(deleting)
 
-    altering = actions.add_parser("alter", help="give a topic more partitions")
-    altering.add_argument("topic", metavar="TOPIC")
-    altering.add_argument("-p", "-P", "--partitions", type=int, required=True, metavar="N")
+    altering = actions.add_parser("alter", help="increase the number of partitions of a topic")
+    altering.add_argument("topic", metavar="TOPIC", help="the name of the topic")
+    altering.add_argument(
+        "-p",
+        "-P",
+        "--partitions",
+        type=int,
+        required=True,
+        metavar="N",
+        help="the new total number of partitions",
+    )
 
-    offsets = actions.add_parser("offsets", help="first, last or other offsets of partitions")
-    offsets.add_argument("topics", nargs="+", metavar="TOPIC")
+    offsets = actions.add_parser(
+        "offsets", help="show the earliest or latest offsets, or the offsets at a time"
+    )
+    offsets.add_argument("topics", nargs="+", metavar="TOPIC", help="the names of the topics")
     offsets.add_argument(
         "-t",
         "--time",
         default="latest",
         metavar="TIME",
-        help="earliest, latest, max-timestamp, ms since 1970, a date or -2h (now: latest)",
+        help="earliest, latest, max-timestamp, milliseconds since the epoch, a date, or a "
+        "relative time such as -2h (default: latest)",
     )
 
-    sizes = actions.add_parser("sizes", help="what fills the disks: topics, the largest first")
-    sizes.add_argument("topics", nargs="*", metavar="TOPIC", help="(none: all)")
+    sizes = actions.add_parser("sizes", help="show the disk usage of topics, largest first")
+    sizes.add_argument(
+        "topics", nargs="*", metavar="TOPIC", help="the topics to show (default: all)"
+    )
 
     _add_records(
         actions.add_parser("delete-records", help="delete records before an offset or time")
@@ -74,18 +121,21 @@ def parser() -> ArgumentParser:
 
 
 def _add_records(records: ArgumentParser) -> None:
-    records.add_argument("topic", nargs="?", metavar="TOPIC")
-    records.add_argument("-p", "--partition", type=int, help="(now: all)")
+    records.add_argument("topic", nargs="?", metavar="TOPIC", help="the name of the topic")
+    records.add_argument(
+        "-p", "--partition", type=int, help="delete only from this partition (default: all)"
+    )
     records.add_argument(
         "--before",
         metavar="OFFSET|DATE",
-        help="an offset, a date, -7d or @MS; -1: all that are there "
-        "(now; on a terminal you are asked first)",
+        help="an offset, a date, a relative time such as -7d, or a timestamp as @MS; -1 deletes "
+        "all records (default: all records, after confirmation on a terminal)",
     )
     records.add_argument(
         "--from-file",
         "--offset-json-file",
         metavar="FILE",
-        help="offsets by partition: the JSON of kafka-delete-records, or topic,partition,offset",
+        help="read offsets from a file with the JSON of kafka-delete-records or with "
+        "topic,partition,offset lines",
     )
     add_yes(records)

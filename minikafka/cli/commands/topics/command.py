@@ -163,7 +163,9 @@ def _assignments(text: str | None) -> dict[int, list[int]] | None:
     try:
         lists = [[int(number) for number in each.split(":")] for each in text.split(",")]
     except ValueError:
-        raise UsageError(f"--replica-assignment {text}: broker ids, as in 0:1,1:2") from None
+        raise UsageError(
+            f"invalid --replica-assignment {text}: expected broker ids such as 0:1,1:2"
+        ) from None
     return dict(enumerate(lists))
 
 
@@ -174,7 +176,10 @@ async def _delete(survey: Survey, options: Namespace) -> None:
     elif options.regex:
         names = await topics_named(survey, names, regex=True)
     if options.regex and names:
-        what = f"This deletes {counted(len(names), 'topic')} and all records: {', '.join(names)}."
+        what = (
+            f"This deletes {counted(len(names), 'topic')}, including all records: "
+            f"{', '.join(names)}."
+        )
         await confirm(what, yes=options.yes)
     deleted, failures = [], []
     for name in names:

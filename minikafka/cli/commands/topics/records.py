@@ -46,10 +46,10 @@ async def _offsets(survey: Survey, options: Namespace) -> Offsets:
     """
     if options.from_file is not None:
         if (options.topic, options.partition, options.before) != (None, None, None):
-            raise UsageError("--from-file names the partitions and their offsets itself")
+            raise UsageError("--from-file cannot be combined with TOPIC, --partition or --before")
         return await _confirmed(survey, read_offsets(options.from_file), yes=options.yes)
     if options.topic is None:
-        raise UsageError("which TOPIC? (or --from-file)")
+        raise UsageError("specify a TOPIC or --from-file")
     suffix = "" if options.partition is None else f":{options.partition}"
     places = await places_named(survey, [options.topic + suffix])
     if options.before is None:
@@ -81,7 +81,8 @@ async def _may_empty(survey: Survey, everything: Offsets) -> bool:
     (topic, partition), *others = everything
     which = f"{len(everything)} partitions" if others else f"partition {partition}"
     return await is_agreed(
-        f"This deletes every record in {which} of {topic}, about {count:,}. Go on?"
+        f"This deletes about {count:,} records, which is every record in {which} of {topic}. "
+        "Continue?"
     )
 
 

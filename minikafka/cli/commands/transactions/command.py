@@ -95,7 +95,7 @@ async def _find_hanging(survey: Survey, options: Namespace) -> None:
         names = ("topic", "partition", "producerId", "producerEpoch", "startOffset", "silentForMs")
         print_json([dict(zip(names, row, strict=True)) for row in rows])
         return
-    titles = ("topic", "partition", "producer id", "epoch", "start offset", "silent for ms")
+    titles = ("topic", "partition", "producer id", "epoch", "start offset", "idle for ms")
     print_table(titles, rows)
 
 
@@ -117,7 +117,9 @@ async def _producer_at(survey: Survey, place: TopicPartition, offset: int) -> Pr
     for producer in await survey.answer(lambda ms: describe(place, timeout_ms=ms)):
         if producer.transaction_start_offset == offset:
             return producer
-    raise ToolError(f"{place.topic}-{place.partition} has no open transaction from {offset} on")
+    raise ToolError(
+        f"{place.topic}-{place.partition} has no open transaction that starts at offset {offset}"
+    )
 
 
 _ACTIONS: Final[dict[str, SurveyAction]] = {

@@ -13,27 +13,33 @@ def parser() -> ArgumentParser:
         "--brokers",
         type=int,
         metavar="N",
-        help="how many (default: 3; with --faults and --console 4, for all scenes)",
+        help="the number of brokers (default: 3, or 4 with --faults --console so that all guided "
+        "scenes work)",
     )
     found.add_argument(
         "--port",
         type=int,
-        help="the first broker's; the others take those that follow, controllers those from 1000 "
-        "above; 0: free ones (default: 9092, or 9192, 9292, … while others listen there)",
+        help="the port of the first broker, or 0 for free ports; other brokers use the following "
+        "ports, and controllers use the ports 1000 higher (default: 9092, or 9192, 9292, … "
+        "if that is in use)",
     )
     found.add_argument(
         "--metrics-port",
         type=int,
         metavar="PORT",
-        help="serve /metrics, /livez and /readyz, without a login: the first broker there, the "
-        "others on those that follow; 0: free ones",
+        help="serve /metrics, /livez and /readyz without authentication; the first broker uses "
+        "PORT and other brokers use the following ports (0 selects free ports)",
     )
-    found.add_argument("--data", metavar="DIR", help="data, settings and logs (default: ./cluster)")
+    found.add_argument(
+        "--data",
+        metavar="DIR",
+        help="the directory for data, settings and logs (default: ./cluster)",
+    )
     found.add_argument(
         "--dev",
         action="store_true",
-        help="for trying things out: internal topics of one partition, no rebalance delay, and "
-        "without --data a temporary directory",
+        help="use development settings: internal topics with one partition, no rebalance delay, "
+        "and a temporary directory unless --data is given",
     )
     found.add_argument(
         "--override",
@@ -41,20 +47,25 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="KEY=VALUE",
-        help="a setting of every broker; may be repeated",
+        help="apply this setting to every broker; may be repeated",
     )
     found.add_argument(
-        "--console", action="store_true", help="serve the console too; with --faults it has What if"
+        "--console",
+        action="store_true",
+        help="also serve the web console; with --faults, it includes the What if page",
     )
     found.add_argument(
-        "--console-port", type=int, metavar="PORT", help="for --console, as its own --port"
+        "--console-port",
+        type=int,
+        metavar="PORT",
+        help="the port of the web console, or 0 for any free port",
     )
     _add_test_cluster(found)
     found.add_argument(
         "--exit-with-parent",
         action=BooleanOptionalAction,
-        help="stop when the process that has started it ends (default: with temporary data, "
-        "unless started in the background)",
+        help="stop when the parent process exits (default: enabled if the data is temporary, "
+        "unless the command was started in the background)",
     )
     return found
 
@@ -63,14 +74,14 @@ def _add_test_cluster(found: ArgumentParser) -> None:
     found.add_argument(
         "--faults",
         action="store_true",
-        help="a temporary cluster for tests, with faults, time and snapshots over HTTP; prints its "
-        "addresses as one line of JSON",
+        help="run a temporary test cluster with an HTTP API for faults, time control and "
+        "snapshots, and print its addresses as one line of JSON",
     )
     found.add_argument(
         "--security",
         metavar="KIND",
-        help="the same with tls, mtls, plain, scram-sha-256, scram-sha-512 or oauthbearer, and a "
-        "file of settings for each user",
+        help="like --faults, but secured with tls, mtls, plain, scram-sha-256, scram-sha-512 or "
+        "oauthbearer; writes a client settings file for each user",
     )
     found.add_argument(
         "--user",
@@ -78,7 +89,7 @@ def _add_test_cluster(found: ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME[=PASSWORD]",
-        help="for --security, besides admin; may be repeated",
+        help="with --security, create this user in addition to admin; may be repeated",
     )
     found.add_argument(
         "--right",
@@ -86,8 +97,12 @@ def _add_test_cluster(found: ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="USER:RIGHT",
-        help="for --security, such as 'alice:read,write topic orders'; may be repeated",
+        help="with --security, grant a permission, such as 'alice:read,write topic orders'; may "
+        "be repeated",
     )
     found.add_argument(
-        "--http-port", type=int, metavar="PORT", help="for --faults (default: a free one)"
+        "--http-port",
+        type=int,
+        metavar="PORT",
+        help="the port of the HTTP API of --faults (default: a free port)",
     )

@@ -54,7 +54,10 @@ def run(options: Namespace) -> int:
     _complete(options)
     if options.faults and options.data is not None:
         flag = "--faults" if security is None else "--security"
-        raise UsageError(f"{flag} does not go with --data: its data is temporary")
+        raise UsageError(
+            f"{flag} cannot be combined with --data, because a test cluster uses a temporary "
+            "directory"
+        )
     if options.http_port is not None and not options.faults:
         raise UsageError("--http-port needs --faults")
     is_temporary = (options.dev or options.faults) and options.data is None
@@ -98,7 +101,7 @@ def _complete(options: Namespace) -> None:
     if options.brokers is None:
         options.brokers = 4 if options.faults and options.console else 3
     if options.brokers < 1:
-        raise UsageError(f"--brokers wants a number from 1 up, not {options.brokers}")
+        raise UsageError(f"--brokers must be at least 1, not {options.brokers}")
     if options.console_port is not None and not options.console:
         raise UsageError("--console-port needs --console")
     if options.console_port is None and options.port == 0:
@@ -111,7 +114,9 @@ def plan(count: int, port: int) -> list[Planned]:
         free = _free_ports(2 * count)
         return [Planned(n + 1, free[n], free[count + n]) for n in range(count)]
     if not 0 < port <= 65_535 - _CONTROLLERS_ABOVE - count:
-        raise UsageError(f"--port {port}: from 1 to {65_535 - _CONTROLLERS_ABOVE - count}")
+        raise UsageError(
+            f"--port must be between 1 and {65_535 - _CONTROLLERS_ABOVE - count}, not {port}"
+        )
     return [Planned(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
 
 
@@ -140,8 +145,11 @@ def default_port(count: int) -> int:
         taken = next((number for number in wanted if _is_taken(number)), None)
         if taken is None:
             return port
-        sys.stderr.write(f"minikafka up: somebody listens on port {taken} already\n")
-    raise ToolError(f"no row of free ports from {_DEFAULT_PORTS[0]} on: --port 0 takes any")
+        sys.stderr.write(f"minikafka up: port {taken} is already in use\n")
+    raise ToolError(
+        f"found no range of free ports starting at {_DEFAULT_PORTS[0]} or above; use --port 0 to "
+        "select any free ports"
+    )
 
 
 def _is_taken(port: int) -> bool:
@@ -193,7 +201,7 @@ def _overrides(options: Namespace) -> dict[str, str]:
     for word in options.overrides:
         key, equals, value = word.partition("=")
         if not equals:
-            raise UsageError(f"--override wants KEY=VALUE, not {word}")
+            raise UsageError(f"--override expects KEY=VALUE, not {word}")
         settings[key.strip()] = value.strip()
     return settings
 
@@ -207,7 +215,7 @@ def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> 
         _check_voters(directory, found, len(brokers))
         ids = {meta.cluster_id for meta in found.values()}
         if len(ids) > 1:
-            raise ToolError(f"{directory} holds brokers of several clusters: {sorted(ids)}")
+            raise ToolError(f"{directory} contains brokers of several clusters: {sorted(ids)}")
         cluster_id = ids.pop() if ids else uuid_text(random_uuid(random))
         first = FirstMetadata(list(bootstrap_feature_records()), None, WallClock().now_ms())
         for broker in brokers:
@@ -233,7 +241,7 @@ def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
     found = {}
     for path in directory.glob("broker-*/meta.properties"):
         meta = LogDirectory.read_meta(disk, str(path.parent))
-        assert meta is not None, "the file is there"
+        assert meta is not None, "the glob just found this meta.properties file"
         found[meta.node_id] = meta
     return found
 
@@ -248,8 +256,8 @@ def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int)
     had, has = voter_count(max(found)), voter_count(count)
     if had != has:
         raise ToolError(
-            f"{directory} holds a cluster of {max(found)} with voters 1 to {had}; with --brokers "
-            f"{count} they would be 1 to {has}"
+            f"{directory} contains a cluster of {max(found)} broker(s) with voters 1 to {had}; "
+            f"--brokers {count} would change the voters to 1 to {has}, which is not possible"
         )
 
 

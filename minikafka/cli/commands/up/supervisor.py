@@ -161,17 +161,17 @@ class Supervisor:
     def _died(self, broker: Supervised, pid: int, code: int) -> None:
         if self._stopping:
             return
-        how = f"was killed by {_signal_name(-code)}" if code < 0 else f"ended with code {code}"
+        how = f"was killed by {_signal_name(-code)}" if code < 0 else f"exited with status {code}"
         who = f"broker {broker.node_id} (pid {pid}) {how}"
         if code == _WRONG_SETTINGS or not broker.was_ready:
-            self._tell(f"{who}; {broker.output} ends with\n{broker.tail()}")
+            self._tell(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
             self._code = USAGE if code == _WRONG_SETTINGS else FAILED
             self._stop()
             return
         lived_s = self._loop.time() - broker.started_s
         if lived_s >= _STEADY_S:
             broker.delay_s = 0.0
-        self._tell(f"{who}; starts again" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
+        self._tell(f"{who}; restarting" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
         self._loop.call_later(broker.delay_s, self._start, broker)
         broker.delay_s = min(max(_FIRST_DELAY_S, broker.delay_s * 2), _LONGEST_DELAY_S)
 

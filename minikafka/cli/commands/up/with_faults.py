@@ -35,7 +35,7 @@ def security_of(options: Namespace) -> Security | None:
     for word in options.rights:
         user, colon, right = word.partition(":")
         if not colon:
-            raise UsageError(f"--right wants USER:RIGHT, not {word}")
+            raise UsageError(f"--right expects USER:RIGHT, not {word}")
         rights.setdefault(user, []).append(right)
     return {"kind": options.security, "users": users, "rights": rights or None}
 

@@ -9,24 +9,38 @@ from minikafka.protocol.scram import MIN_ITERATIONS, SCRAM_BY_NAME
 
 
 def parser() -> ArgumentParser:
-    found = ArgumentParser("minikafka users", description="Manage the users of SASL/SCRAM.")
+    found = ArgumentParser(
+        "minikafka users", description="Manage SASL/SCRAM users and their passwords."
+    )
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
 
-    listing = actions.add_parser("list", aliases=["describe"], help="users and their mechanisms")
-    listing.add_argument("users", nargs="*", metavar="USER", help="(none: all)")
+    listing = actions.add_parser(
+        "list", aliases=["describe"], help="list users and their SCRAM mechanisms"
+    )
+    listing.add_argument(
+        "users", nargs="*", metavar="USER", help="the users to list (default: all)"
+    )
 
     setting = actions.add_parser(
         "set",
         help="add a user, or change a password",
-        description="The password is asked for on a terminal, and else is the first line of stdin.",
+        description="On a terminal, the command prompts for the password. Otherwise it reads the "
+        "first line of stdin.",
         allow_abbrev=False,  # Otherwise `--password SECRET` would be parsed as `--password-file`.
     )
-    setting.add_argument("--password-file", metavar="FILE", help="its first line is the password")
-    setting.add_argument("--iterations", type=int, default=MIN_ITERATIONS, help="of the hash")
+    setting.add_argument(
+        "--password-file", metavar="FILE", help="read the password from the first line of this file"
+    )
+    setting.add_argument(
+        "--iterations",
+        type=int,
+        default=MIN_ITERATIONS,
+        help="the number of hash iterations (default: %(default)s)",
+    )
 
-    deleting = actions.add_parser("delete", help="take a user's credentials away")
-    for action, default in ((setting, "both"), (deleting, "all that the user has")):
-        action.add_argument("user", metavar="USER")
+    deleting = actions.add_parser("delete", help="delete a user's credentials")
+    for action, default in ((setting, "both"), (deleting, "all of the user's mechanisms")):
+        action.add_argument("user", metavar="USER", help="the user name")
         action.add_argument(
             "-m",
             "--mechanism",
@@ -34,7 +48,7 @@ def parser() -> ArgumentParser:
             action="append",
             type=str.upper,
             choices=SCRAM_BY_NAME,
-            help=f"may be repeated (default: {default})",
+            help=f"the SCRAM mechanism; may be repeated (default: {default})",
         )
     for action in (listing, setting, deleting):
         add_admin_connection(action)

@@ -32,14 +32,14 @@ def _password(options: Namespace) -> str:
             line = Path(options.password_file).read_bytes().partition(b"\n")[0].decode()
         elif sys.stdin.isatty():
             line = getpass(f"Password for {options.user}: ")
-            if getpass("Again: ") != line:
-                raise UsageError("the passwords differ")
+            if getpass("Repeat the password: ") != line:
+                raise UsageError("the passwords do not match")
         else:
             line = sys.stdin.buffer.readline().decode()
     except (EOFError, UnicodeDecodeError):
-        raise UsageError("the password is missing, or not UTF-8") from None
+        raise UsageError("the password is missing or is not valid UTF-8") from None
     if not (password := line.rstrip("\r\n")):
-        raise UsageError("the password is empty: give it on stdin or with --password-file")
+        raise UsageError("the password is empty; provide it on stdin or with --password-file")
     return password
 
 

@@ -11,14 +11,19 @@ from minikafka_client import TopicPartition
 _PARTITIONS: Final = 6
 _MEMBERS: Final = ("A", "B", "C")
 _LEAVER: Final = "A"
-_EAGER: Final = "Every member first gives up all that it has, and waits for the others."
+_EAGER: Final = "Every member first releases all of its partitions and waits for the other members."
 _ASSIGNORS: Final = {
-    "range": f"{_EAGER} Then the partitions are cut into rows anew, whoever had them before.",
-    "roundrobin": f"{_EAGER} Then the partitions are dealt out like cards, from the start.",
-    "sticky": f"{_EAGER} Then each gets back what it had, and a share of the rest.",
-    "cooperative-sticky": "The members keep reading during the rebalance, and share the rest.",
-    "uniform": """This is the new protocol (KIP-848). The coordinator assigns, and tells each member
-        its change; none waits for another. Choose this one, or else cooperative-sticky.""",
+    "range": f"{_EAGER} The partitions are then divided into consecutive ranges, "
+    "regardless of their previous owners.",
+    "roundrobin": f"{_EAGER} The partitions are then handed out to the members in turn, "
+    "regardless of their previous owners.",
+    "sticky": f"{_EAGER} Each member then gets its previous partitions back, "
+    "plus a share of the rest.",
+    "cooperative-sticky": "The members keep reading their partitions during the rebalance, "
+    "and divide the unowned ones among themselves.",
+    "uniform": "This assignor uses the new consumer protocol (KIP-848). The coordinator computes "
+    "the assignment and sends each member its changes, so no member waits for another. Choose "
+    "this assignor if you can, and cooperative-sticky otherwise.",
 }
 
 
@@ -86,23 +91,24 @@ async def _play(stage: Stage) -> Steps:
     await stage.create_topic([[stage.controller]] * _PARTITIONS, min_in_sync=1)
     told = Step(
         "Three members, six partitions",
-        f"""The consumers A, B and C are a group, and read two partitions each. When {_LEAVER}
-        leaves, a rebalance must move its two. What happens to the other four is up to the assignor.
-        We try each one, with a new group.""",
+        f"The consumers A, B and C form a group and read two partitions each. When {_LEAVER} "
+        "leaves, a rebalance must move its two partitions. What happens to the other four "
+        "depends on the assignor. We will try each assignor with a new group.",
     )
     for assignor, how in _ASSIGNORS.items():
-        yield told._replace(next=f"Let {_LEAVER} leave under {assignor}")
+        yield told._replace(next=f"Remove {_LEAVER} with the {assignor} assignor")
         paused, moved = await _leave(stage, assignor)
         counts = f"{paused or 'none'} paused and {moved or 'none'} moved"
-        outcome = f"Of the four partitions of B and C, {counts}."
+        outcome = f"Of the four partitions that B and C were reading, {counts}."
         told = Step(assignor, f"{outcome} {how}")
     yield told
 
 
 MEMBER_LEAVES: Final = Scene(
     "member-leaves",
-    "A member leaves, under each assignor",
-    "Three programs share the reading, and one goes. How much do the other two have to stop?",
+    "A consumer leaves its group",
+    "Three programs share the work of reading, and one of them leaves. How much are the other "
+    "two interrupted?",
     "assignors",
     _play,
     brokers=1,

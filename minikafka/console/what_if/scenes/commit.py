@@ -10,19 +10,19 @@ async def _play(stage: Stage) -> Steps:
     leader, *followers = stage.others[:3]
     clients = stage.clients
     yield Step(
-        "Where records live",
-        """Each box above is a broker, a real process on your machine. We will send a single
-        record to this cluster and follow it, from the producer to a consumer.""",
-        "Make a place for it",
+        "Where records are stored",
+        "Each box above is a broker, which is a real process on your machine. We will send a "
+        "single record to this cluster and follow it from the producer to a consumer.",
+        "Create a topic",
     )
     await stage.create_topic([[leader, *followers]], min_in_sync=2)
     producer = await clients.producer("all")
     await clients.read_letters()
     yield Step(
         "One partition, several copies",
-        f"""We made a topic with one partition. Each row of cells is one replica of it, still empty.
-        The top one, on broker {leader}, is the leader. The rest is there in case that broker
-        breaks.""",
+        "We created a topic with one partition. Each row of cells is one replica of that "
+        f"partition, and all are still empty. The top replica, on broker {leader}, is the leader. "
+        "The other copies can take over if that broker fails.",
         "Send the record",
     )
 
@@ -38,38 +38,43 @@ async def _play(stage: Stage) -> Steps:
         await stage.until_log_end(1, follower)
         copied.append(await stage.still())
     await stage.damage.heal((leader, followers[-1]))
-    await stage.until("it is acknowledged", lambda: letter.state != "waiting" and letter.is_read)
+    await stage.until(
+        "the record is acknowledged", lambda: letter.state != "waiting" and letter.is_read
+    )
 
     yield Step(
-        "The leader writes it down",
-        f"""The striped cell is the record, at offset 0; the leader's log end has moved to 1. Only
-        broker {leader} has it, so it would be gone if that one died now. The producer waits for
-        an answer. This moment is over in a millisecond, so we held it for a picture.""",
-        "Let a follower copy it",
+        "The leader stores the record",
+        "The striped cell is the record, at offset 0. The leader's log end has moved to 1. Only "
+        f"broker {leader} has the record, so it would be lost if that broker failed now. The "
+        "producer is still waiting for a response. This state lasts only a millisecond, so you "
+        "are looking at a snapshot.",
+        "Let a follower copy the record",
         appended,
     )
     for follower, still in zip(followers, copied, strict=False):
         yield Step(
-            "One follower has it",
-            f"""Broker {follower} has fetched the record. Two copies are not enough: broker
-            {followers[-1]} is in the ISR too, and lacks it. So the record is not committed, and the
-            high watermark, the upright line, stays before it. The consumer gets nothing yet.""",
-            "Let the last one copy it",
+            "One follower has the record",
+            f"Broker {follower} has fetched the record. Two copies are not enough, because broker "
+            f"{followers[-1]} is also in the ISR and does not have the record yet. The record is "
+            "therefore not committed, and the high watermark (the vertical line) stays in front "
+            "of it. The consumer cannot read it yet.",
+            "Let the last follower copy the record",
             still,
         )
     yield Step(
-        "Committed",
-        """Every replica in the ISR has the record, so the leader has moved the high watermark past
-        it, and the cells are solid. Only now was the producer acknowledged, as it asked for with
-        acks=all, and only now could the consumer read it. Whichever of these brokers dies next, the
-        record stays.""",
+        "The record is committed",
+        "Every replica in the ISR has the record, so the leader has moved the high watermark "
+        "past it and the cells are solid. Only now did the producer receive its acknowledgement, "
+        "as it requested with acks=all, and only now could the consumer read the record. The "
+        "record will survive the failure of any one of these brokers.",
     )
 
 
 COMMIT: Final = Scene(
     "commit",
-    "A record's way to its commit",
-    "Follow one message, step by step, until it is safe. Start here: it assumes nothing.",
+    "How a record is committed",
+    "Follow one message, step by step, until it is safely stored. Start here if you are new to "
+    "Kafka.",
     "replication",
     _play,
     prologue="",

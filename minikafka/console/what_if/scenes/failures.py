@@ -18,9 +18,11 @@ async def _start_load(stage: Stage, partition_count: int) -> None:
 
 async def _until_flowing(stage: Stage) -> None:
     load = stage.clients.load
-    assert load is not None, "it has been started"
+    assert load is not None, "the workload has been started"
     sent = load.acknowledged + load.waiting + 2 * _PARTITIONS
-    await stage.until("records flow", lambda: min(load.acknowledged, load.read) >= sent)
+    await stage.until(
+        "records are written and read", lambda: min(load.acknowledged, load.read) >= sent
+    )
 
 
 def _partitions(numbers: list[int]) -> str:
@@ -34,39 +36,46 @@ async def _broker_dies(stage: Stage) -> Steps:
     held = [number for number in numbers if victim in stage.partition(number).replicas]
     yield Step(
         "Twelve replicas on four brokers",
-        f"""Four partitions have three replicas each, so each broker holds three and leads one.
-        Broker {victim} leads partition {led}, and is a follower of
-        {_partitions([each for each in held if each != led])}. A producer writes to all of them with
-        acks=all, and a consumer reads.""",
+        "Four partitions have three replicas each, so each broker holds three replicas and leads "
+        f"one partition. Broker {victim} leads partition {led} and is a follower for "
+        f"{_partitions([each for each in held if each != led])}. A producer writes to all "
+        "partitions with acks=all, and a consumer reads them.",
         f"Kill broker {victim}",
     )
     await stage.harm(victim, "kill")
-    await stage.until("another leads", lambda: stage.partition(led).leader not in (victim, -1))
+    await stage.until(
+        "another broker is the leader", lambda: stage.partition(led).leader not in (victim, -1)
+    )
     await _until_flowing(stage)
     yield Step(
         "One new leader, three smaller ISRs",
-        f"""The controller has fenced broker {victim} and taken it out of the ISR of
-        {_partitions(held)}. Only partition {led} needed a new leader: broker
-        {stage.partition(led).leader}, which was in sync and so has every committed record. Its
-        leader epoch has grown. The producer sent again what was not acknowledged, and goes on.
-        Kafka makes no new replica in the place of a dead one.""",
-        f"Start broker {victim} again",
+        f"The controller has fenced broker {victim} and removed it from the ISR of "
+        f"{_partitions(held)}. Only partition {led} needed a new leader, and its leader epoch has "
+        f"increased. The new leader is broker {stage.partition(led).leader}, which was in sync "
+        "and therefore has every committed record. The producer resent the records that were not "
+        "acknowledged and continues to write. Kafka does not create new replicas to replace "
+        "those of a dead broker.",
+        f"Restart broker {victim}",
     )
     await stage.bring_back(victim)
-    await stage.until("it is in sync", lambda: all(victim in stage.partition(n).isr for n in held))
+    await stage.until(
+        "the broker is in sync", lambda: all(victim in stage.partition(n).isr for n in held)
+    )
     yield Step(
-        "Back, as a follower",
-        f"""Broker {victim} has fetched what it missed and is in all three ISRs again. But it leads
-        nothing, while broker {stage.partition(led).leader} leads two partitions. By default Kafka
-        evens that out within five minutes.""",
+        "The broker returns as a follower",
+        f"Broker {victim} has fetched the records that it missed and is back in all three ISRs. "
+        f"However, it leads no partition, while broker {stage.partition(led).leader} leads two. "
+        "By default, Kafka corrects this imbalance within five minutes.",
         "Elect the preferred leader now",
     )
     await stage.elect()
-    await stage.until("it leads", lambda: stage.partition(led).leader == victim)
+    await stage.until(
+        "the preferred leader is elected", lambda: stage.partition(led).leader == victim
+    )
     yield Step(
-        "As it was",
-        f"""Broker {victim} leads partition {led} again, in yet another leader epoch. With three
-        replicas, any one broker can die without the loss of an acknowledged record.""",
+        "The leaders are balanced again",
+        f"Broker {victim} leads partition {led} again, with a new leader epoch. With three "
+        "replicas, any one broker can fail without losing an acknowledged record.",
     )
 
 
@@ -74,33 +83,36 @@ async def _controller_dies(stage: Stage) -> Steps:
     await _start_load(stage, 3)
     old = stage.controller
     yield Step(
-        "One decides, a majority remembers",
-        f"""Brokers {listed(stage.voters)} are also the voters of the quorum, and have elected
-        broker {old} as the controller. Its decisions count once a majority has stored them.
-        Records do not pass through it: producers and consumers talk to the leaders.""",
+        "The controller decides, and the quorum stores its decisions",
+        f"Brokers {listed(stage.voters)} are also the voters of the quorum, and they have elected "
+        f"broker {old} as the controller. The controller's decisions take effect once a majority "
+        "of the voters has stored them. Records do not pass through the controller, because "
+        "producers and consumers connect directly to the leaders.",
         "Kill the controller",
     )
     await stage.harm(old, "kill")
     await stage.until(
-        "another is elected", lambda: stage.seen.quorum and old not in stage.seen.live
+        "another controller is elected", lambda: stage.seen.quorum and old not in stage.seen.live
     )
     quorum = stage.seen.quorum
-    assert quorum is not None, "it was waited for"
+    assert quorum is not None, "the wait above ends only when there is a quorum"
     await _until_flowing(stage)
     yield Step(
         f"Broker {quorum.leader_id} has taken over",
-        f"""The two other voters are a majority, and elected broker {quorum.leader_id}. It already
-        had the metadata, so there was nothing to load. It fenced broker {old} and gave its
-        partitions new leaders; the other leaders never stopped. If a second voter died now, there
-        would be no majority, and no dead leader could be replaced.""",
-        f"Start broker {old} again",
+        f"The two remaining voters form a majority and have elected broker {quorum.leader_id}. "
+        "The new controller already had the metadata, so it did not need to load anything. It "
+        f"fenced broker {old} and elected new leaders for that broker's partitions. The other "
+        "leaders kept working throughout. If a second voter failed now, there would be no "
+        "majority, and failed leaders could not be replaced.",
+        f"Restart broker {old}",
     )
     await stage.bring_back(old)
-    await stage.until("it is back", lambda: old in stage.seen.live)
+    await stage.until("the broker is unfenced", lambda: old in stage.seen.live)
     yield Step(
-        "Back, as a voter",
-        f"""Broker {old} has learned that there was a later election, and copies the metadata from
-        the new controller. It does not get its office back: any voter is as good as another.""",
+        "The old controller returns as a voter",
+        f"Broker {old} has learned about the newer election and now copies the metadata from the "
+        "new controller. It does not become the controller again, because any voter can do that "
+        "job equally well.",
     )
 
 
@@ -108,15 +120,17 @@ async def _free_play(stage: Stage) -> Steps:
     await _start_load(stage, 3)
     yield Step(
         "Your turn",
-        """A small load is running. Use the buttons above, one at a time or several, and watch what
-        happens. Pausing takes longer to be noticed than killing.""",
+        "A small workload is running. Use the buttons above to inject one or more faults, and "
+        "watch what happens. The cluster takes longer to notice a paused broker than a killed "
+        "one.",
     )
 
 
 BROKER_DIES: Final = Scene(
     "broker-dies",
     "A broker dies",
-    "Four brokers, four partitions, three copies of each. Who takes over, and what stays undone?",
+    "Four brokers store four partitions with three copies each. When one broker dies, which "
+    "broker takes over, and what does Kafka not repair?",
     "leader-balance",
     _broker_dies,
     brokers=4,
@@ -124,14 +138,14 @@ BROKER_DIES: Final = Scene(
 CONTROLLER_DIES: Final = Scene(
     "controller-dies",
     "The controller dies",
-    "The server that replaces dead servers is gone itself. See the others elect a new one.",
+    "The server that replaces failed servers fails too. Watch the others elect a successor.",
     "quorum",
     _controller_dies,
 )
 FREE_PLAY: Final = Scene(
     "free-play",
     "Free play",
-    "Stop, kill, pause or cut off any broker while a small load runs.",
+    "Stop, kill, pause or cut off any broker while a small workload is running.",
     "failures",
     _free_play,
     brokers=1,

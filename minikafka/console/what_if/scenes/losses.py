@@ -12,7 +12,10 @@ from minikafka.console.what_if.stage import Stage
 
 
 async def _until_answered(stage: Stage, letters: list[Letter]) -> None:
-    await stage.until("the producer knows", lambda: all(s.state != "waiting" for s in letters))
+    await stage.until(
+        "the producer has received its responses",
+        lambda: all(s.state != "waiting" for s in letters),
+    )
 
 
 async def _until_out_of_sync(stage: Stage, follower: int) -> None:
@@ -28,9 +31,10 @@ async def _acks(stage: Stage) -> Steps:
     await _until_answered(stage, clients.send(careful, "all", "B"))
     yield Step(
         "Two producers",
-        f"""One producer sends with acks=1, the other with acks=all. Each has written a record to
-        the leader, broker {leader}, and while all is well they fare alike. Next they send more,
-        and the leader dies before its followers have fetched it.""",
+        "One producer sends with acks=1 and the other with acks=all. Each has written a record "
+        f"to the leader, broker {leader}. As long as nothing fails, the result is the same for "
+        "both. Next, they will send more records, and the leader will die before its followers "
+        "have fetched them.",
         "Send, then kill the leader",
     )
 
@@ -41,32 +45,33 @@ async def _acks(stage: Stage) -> Steps:
     await stage.until_log_end(5, leader)
     before = await stage.still()
     await stage.harm(leader, "kill")
-    await stage.until("another leads", lambda: stage.partition().leader in followers)
+    await stage.until("another broker is the leader", lambda: stage.partition().leader in followers)
     await stage.damage.heal(*links)
     await _until_answered(stage, waiting)
     yield Step(
-        "The moment before",
-        """The leader alone has C, D and E; none of them is committed. With acks=1, C and D are
-        acknowledged all the same, and their producer has forgotten them. The other producer still
-        waits for E, and keeps it.""",
-        "See what is left",
+        "Just before the leader died",
+        "Only the leader has C, D and E, so none of them is committed. C and D were sent with "
+        "acks=1, so they are acknowledged anyway, and their producer has discarded them. The "
+        "other producer is still waiting for an acknowledgement of E and keeps that record.",
+        "Show which records survived",
         before,
     )
     lost = await stage.mark_lost()
     yield Step(
         f"Lost: {listed(lost)}",
-        f"""Broker {stage.partition().leader} leads now, and never got them. The producer with
-        acks=all sent E again, and it took offset 2, which was C's. Nobody sends
-        {listed(lost)} again, and nobody was told: we only know because we have read the log.""",
-        f"Start broker {leader} again",
+        f"Broker {stage.partition().leader} is now the leader, and it never received these "
+        "records. The producer with acks=all resent E, which got offset 2, the former offset of "
+        f"C. No producer will resend {listed(lost)}, and no error was reported. We only know "
+        "about the loss because we read the log.",
+        f"Restart broker {leader}",
     )
     await stage.bring_back(leader)
     await stage.until_log_end(3, leader)
     yield Step(
-        "The last copy goes",
-        f"""Broker {leader} still had {listed(lost)} on its disk. But a follower must be like its
-        leader, so it has truncated its log to where the two agree, and fetched E. Use
-        acks=all for whatever you cannot send again.""",
+        "The last copy is deleted",
+        f"Broker {leader} still had {listed(lost)} on its disk. But a follower's log must match "
+        "the leader's, so the broker truncated its log to the point where both agree and then "
+        "fetched E. Use acks=all for any record that you cannot afford to lose.",
     )
 
 
@@ -80,35 +85,40 @@ async def _min_isr(stage: Stage) -> Steps:
     await clients.read_letters()
     await _until_answered(stage, clients.send(careful, "all", "A"))
     told = Step(
-        "All in sync",
-        """acks=all waits for the ISR, and the ISR shrinks when followers die. If the leader is left
-        alone in it, "all" means one copy. This topic forbids that with min.insync.replicas=2.""",
+        "All replicas are in sync",
+        "With acks=all, the leader waits for the replicas in the ISR, and the ISR shrinks when "
+        'followers fail. If only the leader is left, "all" means a single copy. This topic '
+        "prevents that with min.insync.replicas=2.",
     )
     for follower in followers:
-        yield told._replace(next=f"Stop broker {follower} and send")
+        yield told._replace(next=f"Stop broker {follower} and send a record")
         await stage.harm(follower, "stop")
         await _until_out_of_sync(stage, follower)
         if len(stage.partition().isr) > 1:
             await _until_answered(stage, clients.send(careful, "all", "B"))
-            told = Step("Two are enough", "Two replicas are in sync, so B is committed as before.")
+            told = Step(
+                "Two replicas are enough", "Two replicas are in sync, so B is committed as before."
+            )
     await _until_answered(stage, clients.send(impatient, "all", "X"))
     (accepted,) = clients.send(hasty, 1, "Y")
     await _until_answered(stage, [accepted])
     yield Step(
-        "Refused",
-        """The leader is alone. It refused X with NOT_ENOUGH_REPLICAS, again and again, until the
-        producer gave up: an error now, in the place of a loss later. Y, sent with acks=1, was
-        taken and acknowledged. But the high watermark stands still, so no consumer gets it.""",
-        f"Start {brokers(followers)} again",
+        "The leader rejects writes",
+        "Only the leader is left in the ISR. It rejected X with NOT_ENOUGH_REPLICAS on every "
+        "retry until the producer gave up. The application gets an error now instead of losing "
+        "data later. Y was sent with acks=1, so it was accepted and acknowledged. But the high "
+        "watermark does not advance, so no consumer can read Y.",
+        f"Restart {brokers(followers)}",
     )
     for follower in followers:
         await stage.bring_back(follower)
     await _until_answered(stage, clients.send(careful, "all", "Z"))
-    await stage.until("the consumer has all", lambda: accepted.is_read)
+    await stage.until("the consumer has read all records", lambda: accepted.is_read)
     yield Step(
-        "Writing again",
-        """The ISR is large enough again. Y is committed and read, and Z is taken. Three replicas
-        with min.insync.replicas=2 let one broker be down, and never rest on a single copy.""",
+        "Writes succeed again",
+        "The ISR is large enough again. Y is committed and has been read, and Z was accepted. "
+        "With three replicas and min.insync.replicas=2, one broker can be down, and a committed "
+        "record never depends on a single copy.",
     )
 
 
@@ -119,66 +129,71 @@ async def _unclean(stage: Stage) -> Steps:
     await _until_answered(stage, clients.send(producer, "all", "A", "B"))
     yield Step(
         "Two replicas in sync",
-        """Both replicas have A and B. This topic has min.insync.replicas=1, Kafka's default, so the
-        leader may commit alone once its follower has left the ISR. That takes a few seconds.""",
-        "Hold the follower up, and send more",
+        "Both replicas have A and B. This topic has min.insync.replicas=1, which is Kafka's "
+        "default, so the leader can commit records alone once its follower has left the ISR. "
+        "That takes a few seconds.",
+        "Block the follower and send more records",
     )
     await stage.damage.hold(leader, follower)
     await _until_answered(stage, clients.send(producer, "all", "C", "D", "E"))
     yield Step(
-        "The leader goes on alone",
-        f"""Broker {follower} could not fetch, and was taken out of the ISR. Then C, D and E were
-        committed and acknowledged, with acks=all, on one single broker.""",
+        "The leader continues alone",
+        f"Broker {follower} could not fetch and was removed from the ISR. C, D and E were then "
+        "committed and acknowledged with acks=all, although only one broker has them.",
         "Kill the leader",
     )
     await stage.harm(leader, "kill")
     await stage.until("there is no leader", lambda: stage.partition().leader < 0)
     await stage.damage.heal((leader, follower))
     yield Step(
-        "No leader",
-        f"""Broker {follower} is alive, but it is not in the ISR, and the controller will not let it
-        lead. Nobody can write or read. You can wait for broker {leader} and lose nothing, or ask
-        for an unclean election.""",
-        "Elect uncleanly",
+        "The partition has no leader",
+        f"Broker {follower} is running, but it is not in the ISR, so the controller will not make "
+        f"it the leader. No client can write or read. You can wait for broker {leader} and lose "
+        "nothing, or you can request an unclean election.",
+        "Run an unclean election",
     )
     await stage.elect(unclean=True)
-    await stage.until("the follower leads", lambda: stage.partition().leader == follower)
+    await stage.until("the follower is the leader", lambda: stage.partition().leader == follower)
     await _until_answered(stage, clients.send(await clients.producer("all"), "all", "F"))
     lost = await stage.mark_lost()
     yield Step(
         f"Available again, without {listed(lost)}",
-        f"""Broker {follower} leads, and its log is the truth now. The high watermark has gone back,
-        and the new record F has offset {clients.letters["F"].offset}, as C had. Although they
-        were committed, {listed(lost)} are lost.""",
-        f"Start broker {leader} again",
+        f"Broker {follower} is the leader, so its log is now authoritative. The high watermark "
+        f"has moved back, and the new record F has offset {clients.letters['F'].offset}, the "
+        f"former offset of C. {listed(lost)} are lost although they were committed.",
+        f"Restart broker {leader}",
     )
     await stage.bring_back(leader)
     await stage.until_log_end(3, leader)
     yield Step(
-        "For good",
-        f"""Broker {leader} came back with the lost records, found by the leader epoch where its log
-        differs, and truncated it. That is why Kafka holds no unclean election unless told to.""",
+        "The loss is permanent",
+        f"Broker {leader} came back with the lost records. It used the leader epoch to find where "
+        "its log differs from the leader's, and truncated the log there. This is why Kafka runs "
+        "an unclean election only if you enable or request one.",
     )
 
 
 ACKS: Final = Scene(
     "acks",
-    "acks=1 loses what acks=all keeps",
-    "Two programs write, one hasty and one careful. Then the server that took their messages dies.",
+    "acks=1 can lose records that acks=all keeps",
+    "Two programs write messages, one for speed and one for safety. Then the server that "
+    "received the messages dies.",
     "acks",
     _acks,
 )
 MIN_ISR: Final = Scene(
     "min-isr",
     "Too few copies",
-    "min.insync.replicas is not met: Kafka would rather refuse a message than keep one copy of it.",
+    "When min.insync.replicas is not met, Kafka rejects a message instead of storing only one "
+    "copy.",
     "usual-values",
     _min_isr,
 )
 UNCLEAN: Final = Scene(
     "unclean-election",
     "An unclean election",
-    "The only complete copy is gone. Wait for it, or go on and lose what was promised to be safe?",
+    "The only complete copy is offline. Do you wait for it, or continue and lose messages that "
+    "were reported as safe?",
     "failures",
     _unclean,
 )
