@@ -13,8 +13,8 @@ from argparse import Action, ArgumentParser
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from minikafka.cli.compatibility import connection_word_count
 from minikafka.cli.exits import OK, USAGE
-from minikafka.cli.habits import connection_word_count
 from minikafka.server.node.command_line import HELP as BROKER_HELP
 
 Offers = Mapping[str, str]

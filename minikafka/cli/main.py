@@ -14,8 +14,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
+from minikafka.cli.compatibility import move_connection_options_last, normalize_arguments
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, IncompleteError, ToolError
-from minikafka.cli.habits import connection_last, in_our_words
 from minikafka.runtime.printable import printable
 
 if TYPE_CHECKING:
@@ -87,7 +87,9 @@ _TOOLS: Final = (
 
 def main(words: Sequence[str] | None = None) -> int:
     """Run the command named in the arguments and return its exit status."""
-    command, *rest = connection_last(sys.argv[1:] if words is None else words) or ["help"]
+    command, *rest = move_connection_options_last(sys.argv[1:] if words is None else words) or [
+        "help"
+    ]
     match command:
         case "version" | "--version":
             sys.stdout.write(f"minikafka {__version__}\n")
@@ -123,10 +125,10 @@ def _parser(tool: str) -> ArgumentParser:
 
 def _run_tool(command: str, words: Sequence[str]) -> int:
     """Run a command, converting expected exceptions to a message on stderr and an exit status."""
-    _speak_utf8(sys.stdout)
-    _speak_utf8(sys.stderr)
+    _use_utf8(sys.stdout)
+    _use_utf8(sys.stderr)
     try:
-        words = in_our_words(command, words)
+        words = normalize_arguments(command, words)
         options = _parser(command).parse_args(words)
         code = int(import_module(f"{_package(command)}.command").run(options))
         sys.stdout.flush()
@@ -134,29 +136,29 @@ def _run_tool(command: str, words: Sequence[str]) -> int:
     except SystemExit as end:  # argparse has already printed a message.
         return end.code if isinstance(end.code, int) else USAGE
     except IncompleteError as error:
-        return _complain(command, error.lines, FAILED)
+        return _print_errors(command, error.lines, FAILED)
     except ToolError as error:
-        return _complain(command, [str(error)], error.exit_code)
+        return _print_errors(command, [str(error)], error.exit_code)
     except BrokenPipeError:
-        return _reader_has_gone()
+        return _handle_broken_pipe()
     except KeyboardInterrupt:
         return INTERRUPTED
     except OSError as error:
         where = f"{error.filename}: " if error.filename else ""
-        return _complain(command, [f"{where}{error.strerror or error}"], FAILED)
+        return _print_errors(command, [f"{where}{error.strerror or error}"], FAILED)
 
 
-def _complain(command: str, lines: list[str], code: int) -> int:
+def _print_errors(command: str, lines: list[str], code: int) -> int:
     try:
         sys.stdout.flush()
     except BrokenPipeError:
-        _reader_has_gone()
+        _handle_broken_pipe()
     for line in lines:
         sys.stderr.write(f"minikafka {command}: {printable(' '.join(line.split()))}\n")
     return code
 
 
-def _reader_has_gone() -> int:
+def _handle_broken_pipe() -> int:
     """Handle a closed stdout pipe, as with `| head`, by silently returning the status for
     SIGPIPE.
     """
@@ -165,7 +167,7 @@ def _reader_has_gone() -> int:
     return 128 + signal.SIGPIPE
 
 
-def _speak_utf8(stream: TextIO) -> None:
+def _use_utf8(stream: TextIO) -> None:
     """Make a text stream use UTF-8 regardless of the locale."""
     reconfigure = getattr(stream, "reconfigure", None)
     if reconfigure is not None:

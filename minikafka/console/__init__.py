@@ -8,7 +8,7 @@ HTTP API in `server`. The `views` package builds the responses from data that `w
 from minikafka_client.extras import requires_extra
 
 with requires_extra("console"):
-    from minikafka.console.beside import ConsoleThread, open_console
+    from minikafka.console.background import ConsoleThread, open_console
     from minikafka.console.options import ConsoleOptions
     from minikafka.console.server import Console
 

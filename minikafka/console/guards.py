@@ -13,7 +13,7 @@ from ipaddress import ip_address
 from typing import Final
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from minikafka.console.asking import Refusal
+from minikafka.console.arguments import RequestError
 
 TOKEN_HEADER: Final = "X-Console-Token"
 """The HTTP header that carries the token. A cookie would be unsafe, because browsers send cookies
@@ -53,7 +53,7 @@ def check_host(headers: Mapping[str, str], token: str | None) -> None:
         host = ""
     if token is None and not is_loopback(host):
         text = "A console without a token can only be opened as localhost."
-        raise Refusal(text, HTTPStatus.FORBIDDEN)
+        raise RequestError(text, HTTPStatus.FORBIDDEN)
 
 
 def check_caller(headers: Mapping[str, str], token: str | None) -> None:
@@ -62,13 +62,13 @@ def check_caller(headers: Mapping[str, str], token: str | None) -> None:
     site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
     is_own = origin is None or origin.partition("://")[2] == headers.get("Host")
     if site != "same-origin" and not (site == "none" and is_own):
-        raise Refusal(
+        raise RequestError(
             "The console does not accept requests from other sites.", HTTPStatus.FORBIDDEN
         )
     shown = unquote_to_bytes(headers.get(TOKEN_HEADER, "").encode(errors="replace"))
     if token is not None and not compare_digest(shown, token.encode()):
         text = "This console requires a token. Open the URL that the console printed at startup."
-        raise Refusal(text, HTTPStatus.UNAUTHORIZED)
+        raise RequestError(text, HTTPStatus.UNAUTHORIZED)
 
 
 def check_change(content_type: str, *, read_only: bool) -> None:
@@ -77,9 +77,9 @@ def check_change(content_type: str, *, read_only: bool) -> None:
     Requiring JSON blocks requests from plain HTML forms on other sites.
     """
     if read_only:
-        raise Refusal("This console is read-only.", HTTPStatus.FORBIDDEN)
+        raise RequestError("This console is read-only.", HTTPStatus.FORBIDDEN)
     if content_type != "application/json":
-        raise Refusal(
+        raise RequestError(
             "A request that makes a change must have a JSON body.",
             HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
         )

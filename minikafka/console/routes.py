@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
-from minikafka.console.asking import Arguments
+from minikafka.console.arguments import Arguments
 from minikafka.console.views import (
     access,
     cluster,
@@ -20,9 +20,9 @@ from minikafka.console.views import (
     transactions,
     writing,
 )
-from minikafka.console.watching.visit import Visit
+from minikafka.console.watching.session import Session
 
-Handler = Callable[[Visit, Arguments], Awaitable[object]]
+Handler = Callable[[Session, Arguments], Awaitable[object]]
 """A request handler. It returns a JSON-serializable value, or an async generator of bytes for a
 file download.
 """

@@ -17,12 +17,12 @@ from aiohttp.typedefs import Handler as WebHandler
 
 from minikafka import __version__
 from minikafka.console import guards
-from minikafka.console.asking import Arguments, Json, Refusal
+from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.options import ConsoleOptions
 from minikafka.console.routes import CHANGES, VIEWS
 from minikafka.console.views.cluster import keep_history
-from minikafka.console.watching.visit import Visit, Visits
-from minikafka.console.what_if.director import Director
+from minikafka.console.watching.session import Session, SessionManager
+from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
 from minikafka.runtime.entropy import new_nonce
 from minikafka.testing.cluster import Cluster
@@ -55,14 +55,14 @@ class Console:
     def __init__(self, options: ConsoleOptions, breakable: Cluster | None = None) -> None:
         self._options = options
         self._token = options.token or (None if guards.is_loopback(options.host) else new_nonce())
-        self._visits = Visits(options)
+        self._sessions = SessionManager(options)
         self._downloads = asyncio.Semaphore(_DOWNLOADS_AT_ONCE)
-        self._director = None if breakable is None else Director(breakable)
+        self._scenes = None if breakable is None else SceneRunner(breakable)
         self._views = {**VIEWS, "about": self._about}
         self._changes = dict(CHANGES)
-        if self._director is not None:
-            self._views["what-if"] = self._director.view
-            self._changes |= self._director.changes
+        if self._scenes is not None:
+            self._views["what-if"] = self._scenes.view
+            self._changes |= self._scenes.changes
         self._files = {
             path.relative_to(_PAGE).as_posix(): (path.read_bytes(), _CONTENT_TYPES[path.suffix])
             for path in _PAGE.rglob("*")
@@ -99,7 +99,7 @@ class Console:
     async def close(self) -> None:
         """Stop listening, stop any running scene and disconnect from the cluster."""
         await self._runner.cleanup()
-        await self._visits.close()
+        await self._sessions.close()
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -113,7 +113,7 @@ class Console:
         try:
             guards.check_host(request.headers, self._token)
             return await handler(request)
-        except Refusal as refusal:
+        except RequestError as refusal:
             return web.Response(status=refusal.status, text=str(refusal))
         except OperationError as error:
             return web.Response(status=HTTPStatus.CONFLICT, text=str(error))
@@ -124,7 +124,7 @@ class Console:
     async def _file(self, request: web.Request) -> web.Response:
         found = self._files.get(request.match_info["path"] or "index.html")
         if found is None:
-            raise Refusal("There is no such file.", HTTPStatus.NOT_FOUND)
+            raise RequestError("There is no such file.", HTTPStatus.NOT_FOUND)
         return web.Response(body=found[0], content_type=found[1], charset="utf-8")
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
@@ -134,12 +134,12 @@ class Console:
             guards.check_change(request.content_type, read_only=self._options.read_only)
         handler = (self._changes if is_change else self._views).get(request.match_info["path"])
         if handler is None:
-            raise Refusal("There is no such API route.", HTTPStatus.NOT_FOUND)
+            raise RequestError("There is no such API route.", HTTPStatus.NOT_FOUND)
         arguments = Arguments(await _body(request) if is_change else request.query)
-        with self._visits.join() as visit:
-            result = await handler(visit, arguments)
+        with self._sessions.join() as session:
+            result = await handler(session, arguments)
             if is_change:
-                visit.readings.forget()
+                session.cache.forget()
             if isinstance(result, AsyncGenerator):
                 # Limit downloads, because each keeps a record in memory until the browser has read
                 # it.
@@ -147,16 +147,16 @@ class Console:
                     return await _send_file(request, result)
         return web.json_response(result)
 
-    async def _about(self, visit: Visit, _: Arguments) -> Json:
+    async def _about(self, session: Session, _: Arguments) -> Json:
         """Return the console's version and capabilities, and keep the history up to date.
 
         Every open page polls this route, regardless of which view it shows.
         """
-        keep_history(visit)
+        keep_history(session)
         return {
             "version": __version__,
             "readOnly": self._options.read_only,
-            "whatIf": self._director is not None,
+            "whatIf": self._scenes is not None,
             "registry": self._options.schema_registry is not None,
         }
 
@@ -169,7 +169,7 @@ async def _body(request: web.Request) -> object:
     try:
         return json.loads(await request.read())
     except (ValueError, RecursionError):
-        raise Refusal("The request body is not valid JSON.") from None
+        raise RequestError("The request body is not valid JSON.") from None
 
 
 async def _send_file(
@@ -188,7 +188,7 @@ async def _send_file(
                     async with asyncio.timeout(_WRITE_TIMEOUT_S):
                         await response.write(piece[start : start + _WRITE_BYTES])
                 piece = await anext(pieces, None)
-        except (Refusal, ClientError, TimeoutError, ConnectionError):
+        except (RequestError, ClientError, TimeoutError, ConnectionError):
             # Abort the connection, so that the browser does not treat a partial file as complete.
             if request.transport is not None:
                 request.transport.abort()

@@ -9,15 +9,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.connection import (
+    judge_connection,
+    reached_brokers,
+    skipped_connection_checks,
+    web_address,
+)
 from minikafka.doctor.judging.groups import judge_activity
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.judging.retention import judge_retention
-from minikafka.doctor.judging.way import judge_way, reached_brokers, unseen_on_way, web_address
 from minikafka.doctor.judging.wording import some
 from minikafka.doctor.observations import Activity, Address
 from minikafka.doctor.observing.activity import observe_activity
 from minikafka.doctor.observing.cluster import observe_cluster
-from minikafka.doctor.observing.visits import CLIENT_ID, as_client, follow_way
+from minikafka.doctor.observing.probes import CLIENT_ID, as_client, probe_connection_path
 from minikafka.operations import Gap, Survey, list_groups
 from minikafka_client import Admin, AuthorizationError, ClientError
 from minikafka_client.config import ClientConfig
@@ -43,18 +48,25 @@ async def examine_addresses(
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
     addresses = [Address(*each) for each in config.bootstrap]
-    way = await follow_way(addresses, as_client(config.security, timeout_s))
+    connection_path = await probe_connection_path(addresses, as_client(config.security, timeout_s))
     urls = [each for each in bootstrap.split(",") if each.startswith(("http://", "https://"))]
-    report = Report.of([*map(web_address, urls), *judge_way(way)], unseen_on_way(way))
-    reached = reached_brokers(way)
-    misled = [id_ for id_, at in way.advertised.items() if id_ not in reached and not at.obstacle]
+    report = Report.of(
+        [*map(web_address, urls), *judge_connection(connection_path)],
+        skipped_connection_checks(connection_path),
+    )
+    reached = reached_brokers(connection_path)
+    misled = [
+        id_
+        for id_, at in connection_path.advertised.items()
+        if id_ not in reached and not at.obstacle
+    ]
     if not reached or misled:
         return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client cannot reach the brokers.",))
     options["connect_timeout_ms"] = timeout_s * 1000
     try:
         async with Admin([str(each.address) for each in reached.values()], **options) as admin:
             survey = Survey(admin, timeout_s)
-            survey.silent_brokers.update(way.advertised.keys() - reached.keys())
+            survey.silent_brokers.update(connection_path.advertised.keys() - reached.keys())
             return report + await _examine(survey, watch_s)
     except ClientError as error:
         return report + _no_answer(error)
@@ -80,7 +92,7 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
     groups = await list_groups(survey)
     state, activity = await asyncio.gather(
         observe_cluster(survey, groups),
-        survey.ask("groups", lambda _: observe_activity(survey, groups, watch_s)),
+        survey.try_request("groups", lambda _: observe_activity(survey, groups, watch_s)),
     )
     silent = [each for each in state.silent_brokers if each not in known_silent]
     found = [

@@ -14,9 +14,9 @@ from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, exa
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
 from minikafka.doctor.judging.quorum import judge_quorum
-from minikafka.doctor.observations import Address, Host, Visit, Voter
+from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, as_client, knock, visit_all
+from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.node.configuration import Loaded, load
@@ -70,15 +70,15 @@ async def examine_node(
     report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
     unseen = [] if host.process else [_UNSEEN_PROCESS]
-    door = await _knock_at_own_port(settings, timeout_s)
-    if door is not None and door.obstacle is not None:
+    own_port = await _probe_own_port(settings, timeout_s)
+    if own_port is not None and own_port.obstacle is not None:
         # Any earlier finding already explains the closed port.
-        closed = [] if report.findings else [judge_closed_port(host, door)]
+        closed = [] if report.findings else [judge_closed_port(host, own_port)]
         return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
-    if door is not None and host.process is None:
-        plainly = as_client(ClientConfig.of(str(door.address), {}).security, timeout_s)
-        (visit,) = (await visit_all([door.address], plainly)).values()
-        if taken := list(judge_own_port(host, visit)):
+    if own_port is not None and host.process is None:
+        plainly = as_client(ClientConfig.of(str(own_port.address), {}).security, timeout_s)
+        (probe,) = (await probe_all([own_port.address], plainly)).values()
+        if taken := list(judge_own_port(host, probe)):
             return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node is not running."])
     bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
@@ -106,10 +106,10 @@ def _misspelt(loaded: Loaded) -> Iterator[Finding]:
         yield Finding("unknown-setting", problem, remedy, (key,), is_note=True)
 
 
-async def _knock_at_own_port(settings: BrokerSettings, timeout_s: float) -> Visit | None:
+async def _probe_own_port(settings: BrokerSettings, timeout_s: float) -> Probe | None:
     """Try to connect to the node's first listener. Return None if its port is chosen at startup."""
     listeners = settings.broker_listeners() or settings.controller_listeners()
-    return await knock(_local(listeners[0]), timeout_s) if listeners[0].port else None
+    return await probe_port(_local(listeners[0]), timeout_s) if listeners[0].port else None
 
 
 def _local(listener: Listener) -> Address:
@@ -141,25 +141,25 @@ async def _examine_quorum(
     try:
         builder = NodeSecurity(settings, WallClock(), scope).to_controllers
         protocol = security_protocols(settings)[settings.controller_listener_names[0]]
-        visitor = Visitor(
+        connector = Connector(
             lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
             protocol.endswith("SSL"),
             timeout_s,
         )
         voters = _configured_voters(settings)
-        visits = await visit_all(
-            voters, visitor, [id_ for id_ in voters.values() if id_ is not None]
+        probes = await probe_all(
+            voters, connector, [id_ for id_ in voters.values() if id_ is not None]
         )
         if not settings.controller_quorum_voters:
-            voters |= _named_voters(visits)
-            visits |= await visit_all(voters.keys() - visits.keys(), visitor)
+            voters |= _named_voters(probes)
+            probes |= await probe_all(voters.keys() - probes.keys(), connector)
     except SecurityConfigError as error:
         if host.process is None:
             return Report.of([_wrong_setting(file, error)])
         return Report(unseen=(f"the voters: {error}.",))
     finally:
         await scope.close()
-    seen = [Voter(id_, visits[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
+    seen = [Voter(id_, probes[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
     return Report.of(judge_quorum(settings, host, seen))
 
 
@@ -182,11 +182,11 @@ def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
     return {Address(*each): None for each in servers if each is not None}
 
 
-def _named_voters(visits: Mapping[Address, Visit]) -> dict[Address, int | None]:
+def _named_voters(probes: Mapping[Address, Probe]) -> dict[Address, int | None]:
     """Return the voters of a dynamic quorum, as reported by the controllers that have no leader."""
     return {
         Address(node.host, node.port): node.node_id
-        for visit in visits.values()
-        if visit.is_controller and visit.leader_id < 0
-        for node in visit.nodes
+        for probe in probes.values()
+        if probe.is_controller and probe.leader_id < 0
+        for node in probe.nodes
     }

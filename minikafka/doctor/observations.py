@@ -41,7 +41,7 @@ class Obstacle(Enum):
     LOGIN_FAILED = auto()
 
 
-class Visit(NamedTuple):
+class Probe(NamedTuple):
     """The result of probing one address: either an `obstacle` with its `detail`, or a node's
     response.
 
@@ -63,13 +63,13 @@ class Visit(NamedTuple):
     leader_id: int = -1
 
 
-class Way(NamedTuple):
+class ConnectionPath(NamedTuple):
     """The probe results for a client's bootstrap addresses and for each broker's advertised
     address.
     """
 
-    bootstrap: Sequence[Visit]
-    advertised: Mapping[int, Visit]
+    bootstrap: Sequence[Probe]
+    advertised: Mapping[int, Probe]
 
 
 class Voter(NamedTuple):
@@ -78,7 +78,7 @@ class Voter(NamedTuple):
     """
 
     node_id: int | None
-    visit: Visit
+    probe: Probe
     is_own: bool
 
 
@@ -123,7 +123,7 @@ class OpenTransaction(NamedTuple):
     coordinator knows about the transaction.
     """
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     first_offset: int
     transactional_id: str | None = None
     open_ms: int = 0
@@ -134,12 +134,12 @@ class OpenTransaction(NamedTuple):
 class Activity(NamedTuple):
     """The groups and transactions that were observed over `watched_ms` milliseconds.
 
-    `looks` holds each group's samples in chronological order. Records below the offsets in
+    `samples` holds each group's samples in chronological order. Records below the offsets in
     `overdue_below` are older than the usual commit interval of clients.
     """
 
     watched_ms: int
-    looks: Mapping[str, Sequence[GroupLag]]
+    samples: Mapping[str, Sequence[GroupLag]]
     overdue_below: Mapping[TopicPartition, int]
     transactions: Sequence[OpenTransaction]
 

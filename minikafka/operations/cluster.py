@@ -55,7 +55,7 @@ async def describe_quorum(survey: Survey) -> QuorumDescription:
 
     Raises ClientError on failure, in particular Timeout if the quorum has no majority.
     """
-    return await survey.answer(lambda ms: survey.admin.describe_quorum(timeout_ms=ms), CONTROLLER)
+    return await survey.request(lambda ms: survey.admin.describe_quorum(timeout_ms=ms), CONTROLLER)
 
 
 async def cluster_overview(survey: Survey) -> ClusterOverview:
@@ -73,7 +73,7 @@ async def cluster_overview(survey: Survey) -> ClusterOverview:
         if is_unsupported(error):  # A ZooKeeper-based cluster reports its real controller.
             controller_id = cluster.controller_id
         else:
-            survey.miss("quorum", error)
+            survey.record_gap("quorum", error)
     return ClusterOverview(cluster.cluster_id, controller_id, _brokers(cluster), quorum)
 
 

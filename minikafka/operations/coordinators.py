@@ -17,26 +17,26 @@ OFFSETS_TOPIC: Final = "__consumer_offsets"
 TRANSACTIONS_TOPIC: Final = "__transaction_state"
 
 
-async def ask_coordinators(
-    survey: Survey, topic: str, kept: str, call: Callable[[int, float], Awaitable[list[T]]]
+async def list_from_coordinators(
+    survey: Survey, topic: str, item_name: str, call: Callable[[int, float], Awaitable[list[T]]]
 ) -> list[T]:
     """Call `call(broker_id, timeout_ms)` for every live broker and concatenate the results.
 
-    `topic` is the internal topic that stores the items, and `kept` is their plural name, such as
-    "groups". No broker lists the items of a leaderless partition of that topic. Such partitions are
-    recorded in `survey.gaps`, provided that the client may describe the topic.
+    `topic` is the internal topic that stores the items, and `item_name` is their plural name, such
+    as "groups". No broker lists the items of a leaderless partition of that topic. Such partitions
+    are recorded in `survey.gaps`, provided that the client may describe the topic.
     """
     admin, timeout_ms = survey.admin, survey.timeout_ms
     try:
         cluster = await admin.describe_cluster(timeout_ms=timeout_ms)
         described = (await admin.describe_topics([topic], timeout_ms=timeout_ms))[topic]
     except ClientError as error:
-        survey.miss(kept, error)
+        survey.record_gap(item_name, error)
         return []
     if isinstance(described, TopicDescription):
         for number, state in described.partitions.items():
             if state.leader < 0:
                 name = partition_name(TopicPartition(topic, number))
-                survey.miss(name, f"no leader, so its {kept} are missing")
+                survey.record_gap(name, f"no leader, so its {item_name} are missing")
     lists = await survey.each_broker(sorted(node.node_id for node in cluster.nodes), call)
     return [each for listed in lists.values() for each in listed]

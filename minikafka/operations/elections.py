@@ -16,20 +16,20 @@ class Election(NamedTuple):
     None means no leader or an unknown leader.
     """
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     before: int | None
     after: int | None
 
 
 async def plan_elections(
-    survey: Survey, places: Iterable[TopicPartition], *, unclean: bool
+    survey: Survey, topic_partitions: Iterable[TopicPartition], *, unclean: bool
 ) -> dict[TopicPartition, PartitionInfo]:
     """Return the partitions that need a preferred or an unclean election, with their current
     state.
     """
     return {
-        place: state
-        for place, state in (await _states(survey, places)).items()
+        topic_partition: state
+        for topic_partition, state in (await _states(survey, topic_partitions)).items()
         if (state.leader < 0 if unclean else state.leader != state.replicas[0])
     }
 
@@ -45,9 +45,9 @@ async def elect_leaders(
     if not planned:
         return []
     refused = await survey.admin.elect_leaders(planned, unclean=unclean)
-    for place, code in refused.items():
-        survey.miss(partition_name(place), BrokerError(code))
-    held = [place for place in planned if place not in refused]
+    for topic_partition, code in refused.items():
+        survey.record_gap(partition_name(topic_partition), BrokerError(code))
+    held = [topic_partition for topic_partition in planned if topic_partition not in refused]
     leaders: dict[TopicPartition, int] = {}
 
     async def are_known() -> bool:
@@ -60,11 +60,17 @@ async def elect_leaders(
 
 
 async def _states(
-    survey: Survey, places: Iterable[TopicPartition]
+    survey: Survey, topic_partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, PartitionInfo]:
-    wanted = set(places)
-    topics = await describe_topics(survey, sorted({place.topic for place in wanted}))
-    return {place: state for place, state in partition_states(topics) if place in wanted}
+    wanted = set(topic_partitions)
+    topics = await describe_topics(
+        survey, sorted({topic_partition.topic for topic_partition in wanted})
+    )
+    return {
+        topic_partition: state
+        for topic_partition, state in partition_states(topics)
+        if topic_partition in wanted
+    }
 
 
 def _leader(node_id: int) -> int | None:

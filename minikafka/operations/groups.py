@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from minikafka.operations.coordinators import OFFSETS_TOPIC, ask_coordinators
+from minikafka.operations.coordinators import OFFSETS_TOPIC, list_from_coordinators
 from minikafka.operations.group_kinds import SHARE, STREAMS, Details, describe_any_group
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import describe_topics, offsets_at
@@ -20,7 +20,7 @@ from minikafka_client import (
 
 _EMPTY: Final = "Empty"
 _COMMITTING: Final = ("classic", "consumer")
-_TOGETHER: Final = 500
+_GROUPS_PER_REQUEST: Final = 500
 
 
 class PartitionProgress(NamedTuple):
@@ -30,7 +30,7 @@ class PartitionProgress(NamedTuple):
     `offset` is the start offset, `lag` is the backlog, and `member_id` may list several members.
     """
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     offset: int | None
     end_offset: int | None
     lag: int | None
@@ -55,7 +55,7 @@ class GroupLag(NamedTuple):
         return sum(each.lag or 0 for each in self.partitions)
 
 
-class _Seen(NamedTuple):
+class _GroupSnapshot(NamedTuple):
     """The description and offsets of a group, as reported by its coordinator."""
 
     group: GroupDescription
@@ -68,15 +68,15 @@ class _Seen(NamedTuple):
     def owners(self) -> dict[TopicPartition, str]:
         members: dict[TopicPartition, list[str]] = {}
         for member in self.group.members:
-            for place in member.assignment:
-                members.setdefault(place, []).append(member.member_id)
-        return {place: ",".join(ids) for place, ids in members.items()}
+            for topic_partition in member.assignment:
+                members.setdefault(topic_partition, []).append(member.member_id)
+        return {topic_partition: ",".join(ids) for topic_partition, ids in members.items()}
 
 
 async def list_groups(survey: Survey, states: Iterable[str] = ()) -> list[GroupListing]:
     """Return the groups of all responding coordinators, sorted by name and filtered by `states`."""
     wanted = list(states)
-    listed = await ask_coordinators(
+    listed = await list_from_coordinators(
         survey,
         OFFSETS_TOPIC,
         "groups",
@@ -94,7 +94,7 @@ async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list
     if names is None:
         return await lags_of_listed(survey, await list_groups(survey))
     found = await survey.each(
-        names, "group {}".format, lambda name, ms: _look_at(survey, name, "", ms)
+        names, "group {}".format, lambda name, ms: _read_group(survey, name, "", ms)
     )
     return await _lags(survey, found.values())
 
@@ -105,22 +105,24 @@ async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list
     Empty groups, usually the majority in a large cluster, are queried in batches.
     """
     groups = {each.group_id: each for each in listed}
-    found = await _look_at_empty(survey, groups)
+    found = await _read_empty_groups(survey, groups)
 
-    async def look(name: str, timeout_ms: float) -> _Seen | None:
+    async def read(name: str, timeout_ms: float) -> _GroupSnapshot | None:
         try:
-            return await _look_at(survey, name, groups[name].group_type, timeout_ms)
+            return await _read_group(survey, name, groups[name].group_type, timeout_ms)
         except BrokerError as error:
             if error.code is ErrorCode.GROUP_ID_NOT_FOUND:
                 return None  # The group was deleted after it was listed.
             raise
 
     others = [name for name in groups if name not in found]
-    answers = found | await survey.each(others, "group {}".format, look)
-    return await _lags(survey, [seen for name in groups if (seen := answers.get(name))])
+    answers = found | await survey.each(others, "group {}".format, read)
+    return await _lags(survey, [snapshot for name in groups if (snapshot := answers.get(name))])
 
 
-async def _look_at_empty(survey: Survey, groups: Mapping[str, GroupListing]) -> dict[str, _Seen]:
+async def _read_empty_groups(
+    survey: Survey, groups: Mapping[str, GroupListing]
+) -> dict[str, _GroupSnapshot]:
     """Fetch the offsets of the empty groups in batches.
 
     Groups that fail are omitted, so that the caller queries them individually and gets the error.
@@ -128,56 +130,76 @@ async def _look_at_empty(survey: Survey, groups: Mapping[str, GroupListing]) -> 
     names = [n for n, g in groups.items() if g.state == _EMPTY and g.group_type in _COMMITTING]
 
     async def ask(first: int, timeout_ms: float) -> dict[str, dict[TopicPartition, int]]:
-        some = names[first : first + _TOGETHER]
+        some = names[first : first + _GROUPS_PER_REQUEST]
         return await survey.admin.list_offsets_of_groups(some, timeout_ms=timeout_ms)
 
     found = {}
-    for offsets in (await survey.aside().each(range(0, len(names), _TOGETHER), str, ask)).values():
+    for offsets in (
+        await survey.for_optional_data().each(range(0, len(names), _GROUPS_PER_REQUEST), str, ask)
+    ).values():
         for name, committed in offsets.items():
             group = GroupDescription(name, _EMPTY, groups[name].protocol_type, "", [])
-            found[name] = _Seen(group, groups[name].group_type, None, committed, {})
+            found[name] = _GroupSnapshot(group, groups[name].group_type, None, committed, {})
     return found
 
 
-async def _lags(survey: Survey, groups: Collection[_Seen]) -> list[GroupLag]:
-    places = {place for seen in groups for place in (*seen.offsets, *seen.owners)}
-    ends = await _end_offsets(survey, places)
+async def _lags(survey: Survey, groups: Collection[_GroupSnapshot]) -> list[GroupLag]:
+    topic_partitions = {
+        topic_partition
+        for snapshot in groups
+        for topic_partition in (*snapshot.offsets, *snapshot.owners)
+    }
+    ends = await _end_offsets(survey, topic_partitions)
     return [
-        GroupLag(seen.group, _progress(seen, ends), seen.group_type, seen.details)
-        for seen in groups
+        GroupLag(snapshot.group, _progress(snapshot, ends), snapshot.group_type, snapshot.details)
+        for snapshot in groups
     ]
 
 
-async def _look_at(survey: Survey, name: str, group_type: str, timeout_ms: float) -> _Seen:
+async def _read_group(
+    survey: Survey, name: str, group_type: str, timeout_ms: float
+) -> _GroupSnapshot:
     admin = survey.admin
     group, details = await describe_any_group(admin, name, timeout_ms, group_type)
     if group.protocol_type == SHARE:
         queues = await admin.list_share_group_offsets(name, timeout_ms=timeout_ms)
-        starts = {place: each.start_offset for place, each in queues.items()}
-        return _Seen(group, SHARE, details, starts, {p: each.lag for p, each in queues.items()})
+        starts = {topic_partition: each.start_offset for topic_partition, each in queues.items()}
+        return _GroupSnapshot(
+            group, SHARE, details, starts, {p: each.lag for p, each in queues.items()}
+        )
     offsets = await admin.list_group_offsets(name, require_stable=False, timeout_ms=timeout_ms)
-    return _Seen(group, group_type if details is None else STREAMS, details, offsets, {})
+    return _GroupSnapshot(group, group_type if details is None else STREAMS, details, offsets, {})
 
 
-async def _end_offsets(survey: Survey, places: set[TopicPartition]) -> dict[TopicPartition, int]:
+async def _end_offsets(
+    survey: Survey, topic_partitions: set[TopicPartition]
+) -> dict[TopicPartition, int]:
     """Return the end offsets of the partitions whose topics still exist.
 
     Groups keep the offsets of deleted topics for a while.
     """
-    names = {place.topic for place in places}
-    there = await survey.ask("offsets", lambda _: describe_topics(survey, names, if_exists=True))
+    names = {topic_partition.topic for topic_partition in topic_partitions}
+    there = await survey.try_request(
+        "offsets", lambda _: describe_topics(survey, names, if_exists=True)
+    )
     if not there:
         return {}
-    found = await offsets_at(survey, sorted(p for p in places if p.topic in there), LATEST)
-    return {place: each.offset for place, each in found.items()}
+    found = await offsets_at(
+        survey, sorted(p for p in topic_partitions if p.topic in there), LATEST
+    )
+    return {topic_partition: each.offset for topic_partition, each in found.items()}
 
 
-def _progress(seen: _Seen, ends: Mapping[TopicPartition, int]) -> list[PartitionProgress]:
-    owners = seen.owners
+def _progress(
+    snapshot: _GroupSnapshot, ends: Mapping[TopicPartition, int]
+) -> list[PartitionProgress]:
+    owners = snapshot.owners
     rows = []
-    for place in sorted({*seen.offsets, *owners}):
-        offset, end = seen.offsets.get(place), ends.get(place)
+    for topic_partition in sorted({*snapshot.offsets, *owners}):
+        offset, end = snapshot.offsets.get(topic_partition), ends.get(topic_partition)
         lag = None if offset is None or end is None else max(0, end - offset)
-        lag = seen.backlogs.get(place, lag)
-        rows.append(PartitionProgress(place, offset, end, lag, owners.get(place)))
+        lag = snapshot.backlogs.get(topic_partition, lag)
+        rows.append(
+            PartitionProgress(topic_partition, offset, end, lag, owners.get(topic_partition))
+        )
     return rows

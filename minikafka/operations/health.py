@@ -62,26 +62,37 @@ async def cluster_health(survey: Survey) -> Health:
     """Check the health of the whole cluster. Raises ClientError if no broker responds."""
     topics = await describe_topics(survey)
     states = dict(partition_states(topics))
-    led = {place: state for place, state in states.items() if state.leader >= 0}
-    short = {place: state for place, state in led.items() if len(state.isr) < len(state.replicas)}
+    led = {topic_partition: state for topic_partition, state in states.items() if state.leader >= 0}
+    short = {
+        topic_partition: state
+        for topic_partition, state in led.items()
+        if len(state.isr) < len(state.replicas)
+    }
     min_isrs, directories = await asyncio.gather(
-        _min_isrs(survey, [place.topic for place in short]), log_dirs(survey)
+        _min_isrs(survey, [topic_partition.topic for topic_partition in short]), log_dirs(survey)
     )
     # Query the controller last. Without a quorum majority, that request blocks its connection.
     overview = await cluster_overview(survey)
     moves = {} if overview.controller_id is None else await _moves(survey)
-    wanted = {place: _replication_factor(state, moves.get(place)) for place, state in short.items()}
+    wanted = {
+        topic_partition: _replication_factor(state, moves.get(topic_partition))
+        for topic_partition, state in short.items()
+    }
     return Health(
         overview,
         topics,
-        offline=[place for place in states if place not in led],
+        offline=[topic_partition for topic_partition in states if topic_partition not in led],
         under_min_isr=[
-            place
-            for place, state in short.items()
-            if len(state.isr) < min(wanted[place], min_isrs.get(place.topic, 1))
+            topic_partition
+            for topic_partition, state in short.items()
+            if len(state.isr) < min(wanted[topic_partition], min_isrs.get(topic_partition.topic, 1))
         ],
         under_replicated=[p for p, state in short.items() if len(state.isr) < wanted[p]],
-        not_preferred=[place for place, state in led.items() if state.leader != state.replicas[0]],
+        not_preferred=[
+            topic_partition
+            for topic_partition, state in led.items()
+            if state.leader != state.replicas[0]
+        ],
         reassigning=sorted(moves),
         lagging_voters=[] if overview.quorum is None else lagging_voters(overview.quorum),
         failed_log_dirs=[
@@ -116,7 +127,7 @@ def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
 
 async def _moves(survey: Survey) -> Mapping[TopicPartition, Reassignment]:
     admin = survey.admin
-    moves = await survey.ask(
+    moves = await survey.try_request(
         "reassignments", lambda ms: admin.list_partition_reassignments(timeout_ms=ms), CONTROLLER
     )
     return moves or {}

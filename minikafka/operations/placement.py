@@ -15,7 +15,7 @@ from minikafka.operations.topics import partition_name
 from minikafka_client import TopicPartition
 
 
-class Placed(NamedTuple):
+class PartitionPlacement(NamedTuple):
     """A partition's current replicas, preferred leader first, and its target replication factor."""
 
     replicas: Sequence[int]
@@ -24,17 +24,17 @@ class Placed(NamedTuple):
 
 
 def place_replicas(
-    partitions: Mapping[TopicPartition, Placed],
+    partitions: Mapping[TopicPartition, PartitionPlacement],
     racks: Mapping[int, str | None],
     *,
-    resting: Collection[int] = (),
+    fenced: Collection[int] = (),
     other_replicas: Mapping[int, int] | None = None,
     balance: bool = False,
 ) -> dict[TopicPartition, list[int]]:
     """Return the new replicas of each partition. Raises OperationError if there are too few
     brokers.
 
-    `racks` maps each eligible broker to its rack. Brokers in `resting` keep their replicas but
+    `racks` maps each eligible broker to its rack. Brokers in `fenced` keep their replicas but
     receive no new ones. A new replica goes to a rack that the partition does not use yet. Ties go
     to the broker with the fewest of these partitions, and then to the one with the fewest
     `other_replicas`.
@@ -42,11 +42,11 @@ def place_replicas(
     If `balance` is true, existing replicas also move. They move until each partition spans as many
     racks as possible and no broker has two replicas more than another broker that could accept one.
     """
-    layout = _Layout(partitions, racks, resting, other_replicas or {})
-    for place in partitions:
-        layout.shrink(place, spread=balance)
-    for place in partitions:
-        layout.grow(place)
+    layout = _Layout(partitions, racks, fenced, other_replicas or {})
+    for topic_partition in partitions:
+        layout.shrink(topic_partition, spread=balance)
+    for topic_partition in partitions:
+        layout.grow(topic_partition)
     layout.balance_replicas(may_copy=balance)
     replicas = layout.replicas
     changed = [p for p, was in partitions.items() if balance or replicas[p] != list(was.replicas)]
@@ -59,51 +59,57 @@ class _Layout:
 
     def __init__(
         self,
-        partitions: Mapping[TopicPartition, Placed],
+        partitions: Mapping[TopicPartition, PartitionPlacement],
         racks: Mapping[int, str | None],
-        resting: Collection[int],
+        fenced: Collection[int],
         other_replicas: Mapping[int, int],
     ) -> None:
         self._partitions = partitions
         # Treat each broker without a rack as a separate rack.
         self._racks = {broker: broker if rack is None else rack for broker, rack in racks.items()}
-        self._takers = sorted(racks.keys() - set(resting))
+        self._eligible = sorted(racks.keys() - set(fenced))
         self._other = other_replicas
         self.replicas = {
-            place: [broker for broker in was.replicas if broker in racks]
-            for place, was in partitions.items()
+            topic_partition: [broker for broker in was.replicas if broker in racks]
+            for topic_partition, was in partitions.items()
         }
         self._counts = Counter(broker for each in self.replicas.values() for broker in each)
 
-    def shrink(self, place: TopicPartition, *, spread: bool) -> None:
+    def shrink(self, topic_partition: TopicPartition, *, spread: bool) -> None:
         """Drop a partition's excess replicas. With `spread`, also drop replicas that needlessly
         share a rack.
         """
-        replicas, was = self.replicas[place], self._partitions[place]
-        rack_count = min(was.replication_factor, len({self._racks[b] for b in self._takers}))
+        replicas, was = self.replicas[topic_partition], self._partitions[topic_partition]
+        rack_count = min(was.replication_factor, len({self._racks[b] for b in self._eligible}))
 
         def need(broker: int) -> tuple[bool, bool, int, bool]:
-            is_alone = self._neighbours(replicas, broker) == 1
+            is_alone = self._replicas_in_rack(replicas, broker) == 1
             return broker in was.in_sync, is_alone, -self._counts[broker], broker == replicas[0]
 
         while len(replicas) > was.replication_factor:
             self._drop(replicas, min(replicas, key=need))
         may_share = was.replication_factor - rack_count
         while spread and len(replicas) - self._rack_count(replicas) > may_share:
-            crowded = [broker for broker in replicas if self._neighbours(replicas, broker) > 1]
+            crowded = [
+                broker for broker in replicas if self._replicas_in_rack(replicas, broker) > 1
+            ]
             self._drop(replicas, min(crowded, key=need))
 
-    def grow(self, place: TopicPartition) -> None:
+    def grow(self, topic_partition: TopicPartition) -> None:
         """Add replicas to a partition until it reaches its replication factor."""
-        replicas, factor = self.replicas[place], self._partitions[place].replication_factor
+        replicas, factor = (
+            self.replicas[topic_partition],
+            self._partitions[topic_partition].replication_factor,
+        )
         while len(replicas) < factor:
-            free = [broker for broker in self._takers if broker not in replicas]
+            free = [broker for broker in self._eligible if broker not in replicas]
             if not free:
                 raise OperationError(
-                    f"{partition_name(place)} needs {factor} replicas, but only {len(replicas)} "
+                    f"{partition_name(topic_partition)} needs {factor} replicas, but only "
+                    f"{len(replicas)} "
                     "brokers are available for it"
                 )
-            chosen = min(free, key=lambda b: (self._neighbours(replicas, b), *self._load(b)))
+            chosen = min(free, key=lambda b: (self._replicas_in_rack(replicas, b), *self._load(b)))
             replicas.append(chosen)
             self._counts[chosen] += 1
 
@@ -113,40 +119,46 @@ class _Layout:
         If `may_copy` is false, this only revises which replicas are added or dropped, and causes no
         additional copying.
         """
-        sizes = Counter(place.topic for place in self.replicas)
+        sizes = Counter(topic_partition.topic for topic_partition in self.replicas)
 
-        def turn(place: TopicPartition, broker: int) -> tuple[bool, float]:
+        def move_priority(topic_partition: TopicPartition, broker: int) -> tuple[bool, float]:
             """Rank replicas that will be copied anyway first, then spread the moves evenly over
             topics.
             """
-            return broker in self._partitions[place].replicas, place.partition / sizes[place.topic]
+            return broker in self._partitions[
+                topic_partition
+            ].replicas, topic_partition.partition / sizes[topic_partition.topic]
 
         held = {
             broker: deque(
                 sorted(
-                    (place for place, each in self.replicas.items() if broker in each),
-                    key=lambda place: turn(place, broker),
+                    (
+                        topic_partition
+                        for topic_partition, each in self.replicas.items()
+                        if broker in each
+                    ),
+                    key=lambda topic_partition: move_priority(topic_partition, broker),
                 )
             )
-            for broker in self._takers
+            for broker in self._eligible
         }
         barred: set[tuple[int, int]] = set()
         while pairs := [
             (source, target)
-            for source, target in permutations(self._takers, 2)
+            for source, target in permutations(self._eligible, 2)
             if self._counts[source] - self._counts[target] > 1 and (source, target) not in barred
         ]:
             source, target = max(pairs, key=lambda p: self._counts[p[0]] - self._counts[p[1]])
-            place = self._take_movable(held[source], source, target, may_copy=may_copy)
-            if place is None:
+            topic_partition = self._take_movable(held[source], source, target, may_copy=may_copy)
+            if topic_partition is None:
                 barred.add((source, target))
                 continue
-            replicas = self.replicas[place]
+            replicas = self.replicas[topic_partition]
             replicas[replicas.index(source)] = target
-            held[target].appendleft(place)
+            held[target].appendleft(topic_partition)
             self._counts.update({source: -1, target: 1})
 
-    def balance_leaders(self, places: Sequence[TopicPartition]) -> None:
+    def balance_leaders(self, topic_partitions: Sequence[TopicPartition]) -> None:
         """Reorder the partitions' replicas to balance the preferred leaders.
 
         This copies no data.
@@ -155,9 +167,9 @@ class _Layout:
         is_changing = True
         while is_changing:
             is_changing = False
-            for place in places:
-                replicas = self.replicas[place]
-                able = [broker for broker in replicas if broker in self._takers]
+            for topic_partition in topic_partitions:
+                replicas = self.replicas[topic_partition]
+                able = [broker for broker in replicas if broker in self._eligible]
                 chosen = min(able, key=leads.__getitem__, default=replicas[0])
                 if leads[replicas[0]] - leads[chosen] > 1:
                     leads.update({replicas[0]: -1, chosen: 1})
@@ -172,14 +184,14 @@ class _Layout:
         racks.
         """
         for _ in range(len(held)):
-            place = held.popleft()
-            replicas, was = self.replicas[place], self._partitions[place]
+            topic_partition = held.popleft()
+            replicas, was = self.replicas[topic_partition], self._partitions[topic_partition]
             is_allowed = may_copy or source not in was.replicas or target in was.in_sync
             moved = [target if broker == source else broker for broker in replicas]
             keeps_racks = self._rack_count(moved) >= self._rack_count(replicas)
             if is_allowed and target not in replicas and keeps_racks:
-                return place
-            held.append(place)
+                return topic_partition
+            held.append(topic_partition)
         return None
 
     def _drop(self, replicas: list[int], broker: int) -> None:
@@ -189,7 +201,7 @@ class _Layout:
     def _load(self, broker: int) -> tuple[int, int]:
         return self._counts[broker], self._other.get(broker, 0)
 
-    def _neighbours(self, replicas: Iterable[int], broker: int) -> int:
+    def _replicas_in_rack(self, replicas: Iterable[int], broker: int) -> int:
         """Return how many of the replicas are in the same rack as `broker`."""
         return sum(self._racks[each] == self._racks[broker] for each in replicas)
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from minikafka.operations.cluster import Broker, list_brokers
 from minikafka.operations.errors import OperationError
-from minikafka.operations.placement import Placed, place_replicas
+from minikafka.operations.placement import PartitionPlacement, place_replicas
 from minikafka.operations.sizes import log_dirs
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka.operations.topics import describe_topics, partition_name, partition_states
@@ -22,7 +22,7 @@ _LONGEST_PAUSE_S: Final = 1.0
 class Move(NamedTuple):
     """The reassignment of one partition: its replicas before and after, preferred leader first."""
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     before: list[int]
     after: list[int]
 
@@ -54,15 +54,15 @@ class Replicas(NamedTuple):
         """The ids of the brokers that are not fenced."""
         return {broker.node_id for broker in self.brokers if not broker.is_fenced}
 
-    def settled(self, place: TopicPartition) -> list[int]:
+    def settled(self, topic_partition: TopicPartition) -> list[int]:
         """Return the replicas that a partition will have after any running reassignment
         finishes.
         """
-        move = self.moving.get(place)
-        return list(self.states[place].replicas) if move is None else move.after
+        move = self.moving.get(topic_partition)
+        return list(self.states[topic_partition].replicas) if move is None else move.after
 
 
-async def look_at_replicas(survey: Survey) -> Replicas:
+async def read_replica_state(survey: Survey) -> Replicas:
     """Fetch the brokers, partitions and running reassignments.
 
     Raises ClientError if the brokers or the controller do not respond.
@@ -75,14 +75,17 @@ async def look_at_replicas(survey: Survey) -> Replicas:
 async def list_moves(survey: Survey) -> dict[TopicPartition, Move]:
     """Return the running reassignments by partition."""
     listing = survey.admin.list_partition_reassignments
-    found = await survey.answer(lambda ms: listing(timeout_ms=ms), CONTROLLER)
-    return {place: _as_move(place, each) for place, each in sorted(found.items())}
+    found = await survey.request(lambda ms: listing(timeout_ms=ms), CONTROLLER)
+    return {
+        topic_partition: _as_move(topic_partition, each)
+        for topic_partition, each in sorted(found.items())
+    }
 
 
-def _as_move(place: TopicPartition, reassignment: Reassignment) -> Move:
+def _as_move(topic_partition: TopicPartition, reassignment: Reassignment) -> Move:
     replicas, adding, removing = reassignment
     before = [broker for broker in replicas if broker not in adding]
-    return Move(place, before, [broker for broker in replicas if broker not in removing])
+    return Move(topic_partition, before, [broker for broker in replicas if broker not in removing])
 
 
 # --- plans
@@ -105,8 +108,10 @@ def plan_moves(
     racks = {broker.node_id: broker.rack for broker in now.brokers}
     _require_registered(broker_ids, racks)
     partitions = {
-        place: Placed(now.settled(place), now.states[place].isr, factor)
-        for place, factor in factors.items()
+        topic_partition: PartitionPlacement(
+            now.settled(topic_partition), now.states[topic_partition].isr, factor
+        )
+        for topic_partition, factor in factors.items()
     }
     others = Counter(
         b for p, state in now.states.items() if p not in factors for b in state.replicas
@@ -114,7 +119,7 @@ def plan_moves(
     targets = place_replicas(
         partitions,
         {broker_id: racks[broker_id] for broker_id in broker_ids},
-        resting=racks.keys() - now.living,
+        fenced=racks.keys() - now.living,
         other_replicas=others,
         balance=balance,
     )
@@ -131,17 +136,17 @@ def moves_to(
     """
     registered, living = {broker.node_id for broker in now.brokers}, now.living
     moves = []
-    for place, target in targets.items():
-        if place not in now.states:
-            raise OperationError(f"there is no partition {partition_name(place)}")
-        if list(target) == now.settled(place):
+    for topic_partition, target in targets.items():
+        if topic_partition not in now.states:
+            raise OperationError(f"there is no partition {partition_name(topic_partition)}")
+        if list(target) == now.settled(topic_partition):
             continue
-        under_way = now.moving.get(place)
-        before = now.settled(place) if under_way is None else under_way.before
-        move = Move(place, before, list(target))
+        under_way = now.moving.get(topic_partition)
+        before = now.settled(topic_partition) if under_way is None else under_way.before
+        move = Move(topic_partition, before, list(target))
         _require_registered(move.adding, registered)
-        if obstacle := _obstacle(move, now.states[place], living):
-            survey.miss(partition_name(place), f"cannot be reassigned: {obstacle}")
+        if obstacle := _obstacle(move, now.states[topic_partition], living):
+            survey.record_gap(partition_name(topic_partition), f"cannot be reassigned: {obstacle}")
         else:
             moves.append(move)
     return moves
@@ -173,39 +178,47 @@ async def start_moves(survey: Survey, moves: Iterable[Move]) -> None:
     first. Otherwise the controller would treat its incomplete replicas as original replicas, and a
     later cancellation would keep them.
     """
-    if targets := {move.place: move.after for move in moves}:
-        under_way = [move for place, move in (await list_moves(survey)).items() if place in targets]
-        await cancel_moves(survey, [m for m in under_way if m.after != targets[m.place]])
+    if targets := {move.topic_partition: move.after for move in moves}:
+        under_way = [
+            move
+            for topic_partition, move in (await list_moves(survey)).items()
+            if topic_partition in targets
+        ]
+        await cancel_moves(survey, [m for m in under_way if m.after != targets[m.topic_partition]])
         await survey.admin.alter_partition_reassignments(targets)
 
 
 async def cancel_moves(survey: Survey, moves: Iterable[Move]) -> None:
     """Cancel reassignments, which restores the partitions' original replicas."""
-    if places := [move.place for move in moves]:
-        await survey.admin.alter_partition_reassignments(dict.fromkeys(places))
+    if topic_partitions := [move.topic_partition for move in moves]:
+        await survey.admin.alter_partition_reassignments(dict.fromkeys(topic_partitions))
 
 
 async def move_progress(survey: Survey, moves: Collection[Move]) -> list[MoveProgress]:
     """Estimate the progress of reassignments from the replica sizes that the brokers report."""
     involved = {broker for move in moves for broker in (*move.before, *move.after)}
     sizes = {
-        (place, broker_id): replica.size_bytes
+        (topic_partition, broker_id): replica.size_bytes
         for broker_id, directories in (await log_dirs(survey, sorted(involved))).items()
         for directory in directories
-        for place, replica in directory.replicas.items()
+        for topic_partition, replica in directory.replicas.items()
     }
     found = []
     for move in moves:
-        whole = max((sizes.get((move.place, broker), 0) for broker in move.before), default=0)
-        copied = sum(min(whole, sizes.get((move.place, broker), 0)) for broker in move.adding)
+        whole = max(
+            (sizes.get((move.topic_partition, broker), 0) for broker in move.before), default=0
+        )
+        copied = sum(
+            min(whole, sizes.get((move.topic_partition, broker), 0)) for broker in move.adding
+        )
         found.append(MoveProgress(move, copied, whole * len(move.adding)))
     return found
 
 
 async def await_moves(
     survey: Survey,
-    places: Collection[TopicPartition],
-    on_look: Callable[[list[Move]], Awaitable[None]],
+    topic_partitions: Collection[TopicPartition],
+    on_poll: Callable[[list[Move]], Awaitable[None]],
 ) -> list[Move]:
     """Wait for the partitions' reassignments to finish, passing the remaining ones to a callback.
 
@@ -213,20 +226,26 @@ async def await_moves(
     them in `survey.gaps` and return them. The controller keeps them running.
     """
     loop = asyncio.get_running_loop()
-    wanted, pause_s, advanced_at = set(places), _FIRST_PAUSE_S, loop.time()
+    wanted, pause_s, advanced_at = set(topic_partitions), _FIRST_PAUSE_S, loop.time()
     while True:
         # Use the client's default timeout, which is long enough to survive a controller failover.
         found = await survey.admin.list_partition_reassignments()
-        left = [_as_move(place, each) for place, each in sorted(found.items()) if place in wanted]
-        await on_look(left)
+        left = [
+            _as_move(topic_partition, each)
+            for topic_partition, each in sorted(found.items())
+            if topic_partition in wanted
+        ]
+        await on_poll(left)
         if not left:
             return []
         obstacles = await _obstacles(survey, left)
         if len(obstacles) < len(left):
             advanced_at = loop.time()
         elif loop.time() - advanced_at >= survey.timeout_s:
-            for place, obstacle in obstacles.items():
-                survey.miss(partition_name(place), f"the reassignment is blocked: {obstacle}")
+            for topic_partition, obstacle in obstacles.items():
+                survey.record_gap(
+                    partition_name(topic_partition), f"the reassignment is blocked: {obstacle}"
+                )
             return left
         await asyncio.sleep(pause_s)
         pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
@@ -234,14 +253,16 @@ async def await_moves(
 
 async def _obstacles(survey: Survey, moves: Collection[Move]) -> dict[TopicPartition, str]:
     living = {broker.node_id for broker in await list_brokers(survey) if not broker.is_fenced}
-    topics = await describe_topics(survey, {move.place.topic for move in moves}, if_exists=True)
+    topics = await describe_topics(
+        survey, {move.topic_partition.topic for move in moves}, if_exists=True
+    )
     states = dict(partition_states(topics))
     found = {}
     for move in moves:
-        if (state := states.get(move.place)) is None:
+        if (state := states.get(move.topic_partition)) is None:
             continue
         # Even after all data is copied, the controller may wait for one of the original replicas.
         is_copied = set(move.adding) <= set(state.isr)
         if obstacle := _obstacle(move._replace(before=[]) if is_copied else move, state, living):
-            found[move.place] = obstacle
+            found[move.topic_partition] = obstacle
     return found

@@ -56,7 +56,7 @@ ResetTarget = ToTime | ToOffset | ShiftBy | ToCurrent | ToOffsets
 class OffsetChange(NamedTuple):
     """The planned offset change in one partition. `before` is None if no offset is committed."""
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     before: int | None
     after: int
 
@@ -73,7 +73,7 @@ async def plan_reset(
     survey: Survey,
     group_id: str,
     target: ResetTarget,
-    places: Iterable[TopicPartition] | None = None,
+    topic_partitions: Iterable[TopicPartition] | None = None,
     *,
     is_share_group: bool = False,
 ) -> ResetPlan:
@@ -86,19 +86,27 @@ async def plan_reset(
     Raises OperationError if the reset is impossible, and ClientError if the group's coordinator
     does not respond.
     """
-    group = await survey.answer(partial(find_group, survey.admin, group_id))
+    group = await survey.request(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
             raise OperationError(f"{group_id} is not a share group")
         is_share_group = group.protocol_type == SHARE
-        stored = await survey.answer(partial(stored_offsets, survey.admin, group))
+        stored = await survey.request(partial(stored_offsets, survey.admin, group))
     if isinstance(target, ToOffsets):
-        wanted = [p for p in (target.offsets if places is None else places) if p in target.offsets]
+        wanted = [
+            p
+            for p in (target.offsets if topic_partitions is None else topic_partitions)
+            if p in target.offsets
+        ]
         if not wanted:
             raise OperationError("the source has no offsets for the selected partitions")
     else:
-        wanted = await _still_there(survey, sorted(stored)) if places is None else list(places)
+        wanted = (
+            await _in_existing_topics(survey, sorted(stored))
+            if topic_partitions is None
+            else list(topic_partitions)
+        )
         if not wanted:
             raise NoOffsetsError(
                 f"the group {group_id} has no committed offsets; specify the topics to reset"
@@ -106,7 +114,9 @@ async def plan_reset(
     if isinstance(target, ToTime):
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:
-        new = await _within_logs(survey, {p: _aim(target, p, stored.get(p)) for p in wanted})
+        new = await _within_logs(
+            survey, {p: _requested_offset(target, p, stored.get(p)) for p in wanted}
+        )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
     return ResetPlan(group_id, changes, is_share_group)
 
@@ -123,38 +133,48 @@ async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
         )
     alter = admin.alter_share_group_offsets if plan.is_share_group else admin.alter_group_offsets
     if plan.changes:
-        await alter(plan.group_id, {change.place: change.after for change in plan.changes})
+        await alter(
+            plan.group_id, {change.topic_partition: change.after for change in plan.changes}
+        )
 
 
-async def _still_there(survey: Survey, places: list[TopicPartition]) -> list[TopicPartition]:
-    topics = await describe_topics(survey, {place.topic for place in places}, if_exists=True)
-    return [place for place in places if place.topic in topics]
+async def _in_existing_topics(
+    survey: Survey, topic_partitions: list[TopicPartition]
+) -> list[TopicPartition]:
+    topics = await describe_topics(
+        survey, {topic_partition.topic for topic_partition in topic_partitions}, if_exists=True
+    )
+    return [
+        topic_partition for topic_partition in topic_partitions if topic_partition.topic in topics
+    ]
 
 
-def _aim(
-    target: ToOffset | ShiftBy | ToCurrent | ToOffsets, place: TopicPartition, stored: int | None
+def _requested_offset(
+    target: ToOffset | ShiftBy | ToCurrent | ToOffsets,
+    topic_partition: TopicPartition,
+    stored: int | None,
 ) -> int | None:
     """Return the requested offset for a partition, or None for the end of the log."""
     if isinstance(target, ToOffset):
         return target.offset
     if isinstance(target, ToOffsets):
-        return target.offsets[place]
+        return target.offsets[topic_partition]
     if isinstance(target, ToCurrent):
         return stored
     if stored is None:
-        raise OperationError(f"{partition_name(place)} has no committed offset to shift")
+        raise OperationError(f"{partition_name(topic_partition)} has no committed offset to shift")
     return stored + target.distance
 
 
 async def _within_logs(
-    survey: Survey, aims: Mapping[TopicPartition, int | None]
+    survey: Survey, requested: Mapping[TopicPartition, int | None]
 ) -> dict[TopicPartition, int]:
-    starts = await offsets_at(survey, aims, EARLIEST)
+    starts = await offsets_at(survey, requested, EARLIEST)
     ends = await offsets_at(survey, starts, LATEST)
     found = {}
-    for place, end in ends.items():
-        aim = aims[place]
-        found[place] = (
-            end.offset if aim is None else min(max(aim, starts[place].offset), end.offset)
+    for topic_partition, end in ends.items():
+        aim = requested[topic_partition]
+        found[topic_partition] = (
+            end.offset if aim is None else min(max(aim, starts[topic_partition].offset), end.offset)
         )
     return found

@@ -20,20 +20,27 @@ def plan_retirement(
     is recorded in `survey.gaps`. Raises OperationError if too few brokers would remain.
     """
     staying = [broker.node_id for broker in now.brokers if broker.node_id != broker_id]
-    held = [place for place in now.states if broker_id in now.settled(place)]
+    held = [
+        topic_partition
+        for topic_partition in now.states
+        if broker_id in now.settled(topic_partition)
+    ]
     if len(staying) == len(now.brokers) and not held:
         there = ", ".join(map(str, staying))
         raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
     if not staying:
         raise OperationError(f"broker {broker_id} cannot be retired, because it is the only broker")
-    factors = {place: len(now.settled(place)) for place in held}
-    for place, factor in factors.items():
+    factors = {topic_partition: len(now.settled(topic_partition)) for topic_partition in held}
+    for topic_partition, factor in factors.items():
         if factor > len(staying) and not allow_fewer_replicas:
             raise OperationError(
-                f"{partition_name(place)} has {factor} replicas, but only {len(staying)} brokers "
+                f"{partition_name(topic_partition)} has {factor} replicas, but only "
+                f"{len(staying)} brokers "
                 "would remain; add a broker, or use --allow-fewer-replicas"
             )
-    factors = {place: min(factor, len(staying)) for place, factor in factors.items()}
+    factors = {
+        topic_partition: min(factor, len(staying)) for topic_partition, factor in factors.items()
+    }
     return plan_moves(survey, now, factors, staying, balance=False)
 
 
@@ -47,7 +54,9 @@ async def finish_retirement(survey: Survey, broker_id: int) -> bool:
 
     async def is_empty() -> bool:
         states = partition_states(await describe_topics(survey))
-        held[:] = [place for place, state in states if broker_id in state.replicas]
+        held[:] = [
+            topic_partition for topic_partition, state in states if broker_id in state.replicas
+        ]
         return not held
 
     if not await survey.until(is_empty):

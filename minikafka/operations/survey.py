@@ -20,10 +20,10 @@ T = TypeVar("T")
 DEFAULT_TIMEOUT_S: Final = 5.0
 CONTROLLER: Final = -1
 """A pseudo broker id for requests that brokers forward to the controller."""
-_PATIENCE_S: Final = 60.0
+_SLOW_CLUSTER_TIMEOUT_S: Final = 60.0
 """The request timeout while all brokers respond. It is the default of `default.api.timeout.ms`."""
-_AGAIN_S: Final = 0.05
-_AT_ONCE: Final = 32
+_POLL_INTERVAL_S: Final = 0.05
+_MAX_CONCURRENT: Final = 32
 """The maximum number of concurrent requests. It is high enough to hide network latency and low
 enough not to delay other clients.
 """
@@ -47,19 +47,19 @@ class Gap(NamedTuple):
 class Survey:
     """Runs the requests of one cluster inspection and records the data that could not be fetched.
 
-    Each request times out after `timeout_s`. With a `roll_call`, that limit applies only while a
+    Each request times out after `timeout_s`. With a `liveness`, that limit applies only while a
     broker is unavailable, and a cluster that is merely slow gets one minute. A broker that has
     timed out is not queried again, so it delays the inspection only once.
     """
 
     def __init__(
-        self, admin: Admin, timeout_s: float = DEFAULT_TIMEOUT_S, roll_call: RollCall | None = None
+        self, admin: Admin, timeout_s: float = DEFAULT_TIMEOUT_S, liveness: RollCall | None = None
     ) -> None:
         self.admin = admin
         self.timeout_s = timeout_s
-        self.timeout_ms = 1000 * (timeout_s if roll_call is None else _PATIENCE_S)
-        """The timeout to pass to SDK calls. The `answer` method may cancel a call sooner."""
-        self._roll_call = roll_call
+        self.timeout_ms = 1000 * (timeout_s if liveness is None else _SLOW_CLUSTER_TIMEOUT_S)
+        """The timeout to pass to SDK calls. The `request` method may cancel a call sooner."""
+        self._liveness = liveness
         self.silent_brokers: set[int] = set()
         self._gaps: dict[str, Gap] = {}
 
@@ -70,13 +70,13 @@ class Survey:
         """
         return list(self._gaps.values())
 
-    def aside(self) -> Survey:
+    def for_optional_data(self) -> Survey:
         """Return a survey for optional data, whose failures are not recorded in this survey."""
-        other = Survey(self.admin, self.timeout_s, self._roll_call)
+        other = Survey(self.admin, self.timeout_s, self._liveness)
         other.silent_brokers = set(self.silent_brokers)
         return other
 
-    def miss(self, subject: str, why: str | ClientError) -> None:
+    def record_gap(self, subject: str, why: str | ClientError) -> None:
         """Record that the data about `subject` could not be fetched, and why."""
         if isinstance(why, str):
             gap = Gap(subject, why)
@@ -84,7 +84,7 @@ class Survey:
             gap = Gap(subject, str(why).removeprefix(f"{subject}: "), why)
         self._gaps.setdefault(subject, gap)
 
-    def note_silence(self, broker_id: int, error: ClientError) -> None:
+    def mark_if_unresponsive(self, broker_id: int, error: ClientError) -> None:
         """Stop querying a broker if the error shows that the broker did not respond at all."""
         if isinstance(error, Timeout) and not isinstance(error.__cause__, BrokerError):
             self.silent_brokers.add(broker_id)
@@ -100,10 +100,10 @@ class Survey:
         while not await is_seen():
             if loop.time() >= deadline:
                 return False
-            await asyncio.sleep(_AGAIN_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
         return True
 
-    async def is_in_vain(self, waited_s: float) -> bool:
+    async def should_give_up(self, waited_s: float) -> bool:
         """Return whether to stop waiting, after `waited_s` seconds, for data that may depend on any
         broker.
         """
@@ -111,14 +111,14 @@ class Survey:
             return False
         return 1000 * waited_s >= self.timeout_ms or await self._absence(None) is not None
 
-    async def answer(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
+    async def request(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
         """Return the result of `call(timeout_ms)`. `of` is the id of the broker that must respond,
         if known.
 
         Raises ClientError if the call fails. Raises Timeout early if a required broker is found to
         be unavailable.
         """
-        if self._roll_call is None:
+        if self._liveness is None:
             return await call(self.timeout_ms)
 
         async def ask() -> T:
@@ -128,7 +128,9 @@ class Survey:
         scope = Scope("survey", lambda name, error: None)
         try:
             asking: asyncio.Task[T] = scope.spawn(ask(), "question")
-            watching = scope.spawn(self._until_absent(of, self._roll_call.timeout_s), "roll call")
+            watching = scope.spawn(
+                self._until_absent(of, self._liveness.timeout_s), "liveness check"
+            )
             await asyncio.wait((asking, watching), return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():
                 raise Timeout(f"no response in time: {watching.result()}")
@@ -136,10 +138,10 @@ class Survey:
         finally:
             await scope.close()
 
-    async def _until_absent(self, of: int | None, roll_call_s: float) -> str:
-        await asyncio.sleep(self.timeout_s - roll_call_s)
+    async def _until_absent(self, of: int | None, interval_s: float) -> str:
+        await asyncio.sleep(self.timeout_s - interval_s)
         while True:
-            absence, _ = await asyncio.gather(self._absence(of), asyncio.sleep(roll_call_s))
+            absence, _ = await asyncio.gather(self._absence(of), asyncio.sleep(interval_s))
             if absence is not None:
                 return absence
 
@@ -147,7 +149,7 @@ class Survey:
         """Describe the unavailable broker or controller that prevents a response, or return
         None.
         """
-        absent = None if self._roll_call is None else await self._roll_call.absent()
+        absent = None if self._liveness is None else await self._liveness.absent()
         if absent is None:
             return None
         if of == CONTROLLER:
@@ -157,16 +159,16 @@ class Survey:
                 return f"broker {missing[0]} is {state}"
         return None
 
-    async def ask(
+    async def try_request(
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
         """Return the result of `call(timeout_ms)`. If it raises ClientError, record a gap and
         return None.
         """
         try:
-            return await self.answer(call, of)
+            return await self.request(call, of)
         except ClientError as error:
-            self.miss(subject, error)
+            self.record_gap(subject, error)
             return None
 
     async def each(
@@ -190,17 +192,17 @@ class Survey:
             while waiting:
                 item = waiting.popleft()
                 try:
-                    found[item] = await self.answer(partial(call, item), broker_of(item))
+                    found[item] = await self.request(partial(call, item), broker_of(item))
                 except ClientError as error:
-                    self.miss(subject_of(item), error)
+                    self.record_gap(subject_of(item), error)
                     if (broker_id := broker_of(item)) is not None:
-                        self.note_silence(broker_id, error)
+                        self.mark_if_unresponsive(broker_id, error)
                     if isinstance(error, Timeout):
                         return
 
-        await asyncio.gather(*(work() for _ in wanted[:_AT_ONCE]))
+        await asyncio.gather(*(work() for _ in wanted[:_MAX_CONCURRENT]))
         for item in waiting:
-            self.miss(subject_of(item), "skipped because too many other requests timed out")
+            self.record_gap(subject_of(item), "skipped because too many other requests timed out")
         return {item: found[item] for item in wanted if item in found}
 
     async def each_broker(
@@ -213,7 +215,7 @@ class Survey:
         asked = []
         for broker_id in broker_ids:
             if broker_id in self.silent_brokers:
-                self.miss(f"broker {broker_id}", "is not responding")
+                self.record_gap(f"broker {broker_id}", "is not responding")
             else:
                 asked.append(broker_id)
         return await self.each(asked, "broker {}".format, call, lambda broker_id: broker_id)

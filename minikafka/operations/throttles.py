@@ -45,7 +45,7 @@ async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int
 
 async def remove_throttles(
     survey: Survey,
-    places: Collection[TopicPartition] | None = None,
+    topic_partitions: Collection[TopicPartition] | None = None,
     throttled: Collection[Move] = (),
 ) -> list[str]:
     """Remove the throttles of the given partitions, or of all partitions, unless they are still
@@ -56,15 +56,21 @@ async def remove_throttles(
     that is throttled with `*` was configured deliberately and stays unchanged. Return a message for
     each rate that could not be removed.
     """
-    topics = await _read_all(survey, None if places is None else {p.topic for p in places})
+    topics = await _read_all(
+        survey, None if topic_partitions is None else {p.topic for p in topic_partitions}
+    )
     for topic, lists in _throttled(throttled).items():
         for key, pairs in topics.get(topic, {}).items():
             pairs |= set() if _ALL in pairs else lists[key]
     moving = await list_moves(survey)
 
     def stays(topic: str, pair: str) -> bool:
-        place = _place(topic, pair)
-        return place is None or place in moving or (places is not None and place not in places)
+        topic_partition = _partition_of(topic, pair)
+        return (
+            topic_partition is None
+            or topic_partition in moving
+            or (topic_partitions is not None and topic_partition not in topic_partitions)
+        )
 
     kept = {
         topic: {key: {p for p in pairs if stays(topic, p)} for key, pairs in lists.items()}
@@ -78,18 +84,18 @@ async def remove_throttles(
 
     await survey.each(freed, "the throttle of {}".format, free)
     was_throttled = bool(freed or throttled)
-    if places is not None:
+    if topic_partitions is not None:
         if not was_throttled:
             return []
         kept = await _read_all(survey, None) | kept
     if left := sorted(topic for topic, lists in kept.items() if any(lists.values())):
-        is_told = was_throttled and not moving
+        is_reported = was_throttled and not moving
         return (
             [
                 f"The brokers' throttle rates were not removed, because the topic {left[0]} is "
                 "still throttled."
             ]
-            if is_told
+            if is_reported
             else []
         )
     return await _remove_rates(survey, are_set=was_throttled)
@@ -124,7 +130,11 @@ async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
 def throttled_partitions(topic: str, configs: Mapping[str, str]) -> set[TopicPartition]:
     """Return the partitions that a topic's throttled-replicas configs list explicitly."""
     pairs = (pair for key in THROTTLE_KEYS for pair in _pairs(configs.get(key)))
-    return {place for pair in pairs if (place := _place(topic, pair)) is not None}
+    return {
+        topic_partition
+        for pair in pairs
+        if (topic_partition := _partition_of(topic, pair)) is not None
+    }
 
 
 def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
@@ -135,13 +145,17 @@ def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
     """
     topics: dict[str, _Lists] = {}
     for move in moves:
-        lists = topics.setdefault(move.place.topic, {_LEADERS: set(), _FOLLOWERS: set()})
-        lists[_LEADERS].update(f"{move.place.partition}:{broker}" for broker in move.before)
-        lists[_FOLLOWERS].update(f"{move.place.partition}:{broker}" for broker in move.adding)
+        lists = topics.setdefault(move.topic_partition.topic, {_LEADERS: set(), _FOLLOWERS: set()})
+        lists[_LEADERS].update(
+            f"{move.topic_partition.partition}:{broker}" for broker in move.before
+        )
+        lists[_FOLLOWERS].update(
+            f"{move.topic_partition.partition}:{broker}" for broker in move.adding
+        )
     return topics
 
 
-def _place(topic: str, pair: str) -> TopicPartition | None:
+def _partition_of(topic: str, pair: str) -> TopicPartition | None:
     """Return the partition of a `partition:broker` pair, or None for `*`."""
     partition = pair.partition(":")[0]
     return TopicPartition(topic, int(partition)) if partition.isdecimal() else None

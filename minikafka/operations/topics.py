@@ -35,12 +35,12 @@ async def describe_topics(
         if not isinstance(topic, BrokerError):
             found[name] = topic
         elif not (if_exists and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-            survey.miss(name, topic)
+            survey.record_gap(name, topic)
     return found
 
 
 def partitions_of(topics: Topics) -> list[TopicPartition]:
-    return [place for place, _ in partition_states(topics)]
+    return [topic_partition for topic_partition, _ in partition_states(topics)]
 
 
 def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, PartitionInfo]]:
@@ -50,39 +50,42 @@ def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, Partition
             yield TopicPartition(name, number), state
 
 
-def partition_name(place: TopicPartition) -> str:
+def partition_name(topic_partition: TopicPartition) -> str:
     """Format a partition as `topic-number`, such as `orders-2`."""
-    return f"{place.topic}-{place.partition}"
+    return f"{topic_partition.topic}-{topic_partition.partition}"
 
 
-async def leaders_of(survey: Survey, places: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+async def leaders_of(
+    survey: Survey, topic_partitions: Iterable[TopicPartition]
+) -> dict[TopicPartition, int]:
     """Return each partition's leader.
 
     Partitions without a responsive leader go to `survey.gaps`.
     """
-    wanted = list(places)
-    topics = await describe_topics(survey, {place.topic for place in wanted})
+    wanted = list(topic_partitions)
+    topics = await describe_topics(survey, {topic_partition.topic for topic_partition in wanted})
     leaders = {}
-    for place in wanted:
-        if place.topic not in topics:
+    for topic_partition in wanted:
+        if topic_partition.topic not in topics:
             continue
-        state = topics[place.topic].partitions.get(place.partition)
+        state = topics[topic_partition.topic].partitions.get(topic_partition.partition)
         if state is None:
-            survey.miss(partition_name(place), "no such partition")
+            survey.record_gap(partition_name(topic_partition), "no such partition")
         elif state.leader < 0:
-            survey.miss(partition_name(place), "no leader")
+            survey.record_gap(partition_name(topic_partition), "no leader")
         elif state.leader in survey.silent_brokers:
-            survey.miss(
-                partition_name(place), f"its leader, broker {state.leader}, is not responding"
+            survey.record_gap(
+                partition_name(topic_partition),
+                f"its leader, broker {state.leader}, is not responding",
             )
         else:
-            leaders[place] = state.leader
+            leaders[topic_partition] = state.leader
     return leaders
 
 
 async def offsets_at(
     survey: Survey,
-    places: Iterable[TopicPartition],
+    topic_partitions: Iterable[TopicPartition],
     timestamp_ms: int,
     *,
     read_committed: bool = False,
@@ -92,44 +95,48 @@ async def offsets_at(
     Partitions whose leaders do not respond are omitted and recorded in `survey.gaps`.
     """
     try:
-        leaders = await leaders_of(survey, places)
+        leaders = await leaders_of(survey, topic_partitions)
     except ClientError as error:
-        survey.miss("offsets", error)
+        survey.record_gap("offsets", error)
         return {}
     shares: dict[int, dict[TopicPartition, int]] = {}
-    for place, leader in leaders.items():
-        shares.setdefault(leader, {})[place] = timestamp_ms
+    for topic_partition, leader in leaders.items():
+        shares.setdefault(leader, {})[topic_partition] = timestamp_ms
     answers: dict[TopicPartition, FoundOffset | ClientError] = {}
 
     async def ask(leader: int) -> None:
         call = partial(survey.admin.try_list_offsets, shares[leader], read_committed=read_committed)
         try:
-            answers.update(await survey.answer(lambda ms: call(timeout_ms=ms), leader))
+            answers.update(await survey.request(lambda ms: call(timeout_ms=ms), leader))
         except ClientError as error:
             answers.update(dict.fromkeys(shares[leader], error))
 
     await asyncio.gather(*map(ask, shares))
     found = {}
-    for place in leaders:
-        if isinstance(answer := answers[place], ClientError):
-            survey.miss(partition_name(place), answer)
-            survey.note_silence(leaders[place], answer)
+    for topic_partition in leaders:
+        if isinstance(answer := answers[topic_partition], ClientError):
+            survey.record_gap(partition_name(topic_partition), answer)
+            survey.mark_if_unresponsive(leaders[topic_partition], answer)
         else:
-            found[place] = answer
+            found[topic_partition] = answer
     return found
 
 
 async def first_offsets_from(
-    survey: Survey, places: Iterable[TopicPartition], timestamp_ms: int
+    survey: Survey, topic_partitions: Iterable[TopicPartition], timestamp_ms: int
 ) -> dict[TopicPartition, int]:
     """Return each partition's first offset at or after a timestamp, or its end offset if there is
     none.
     """
-    found = await offsets_at(survey, places, timestamp_ms)
-    if too_late := [place for place, each in found.items() if each.offset < 0]:
+    found = await offsets_at(survey, topic_partitions, timestamp_ms)
+    if too_late := [topic_partition for topic_partition, each in found.items() if each.offset < 0]:
         # Fetch the end offset and then repeat the timestamp lookup, so that a record that arrives
         # in between is not skipped.
         found |= await offsets_at(survey, too_late, LATEST)
         again = await offsets_at(survey, too_late, timestamp_ms)
-        found |= {place: each for place, each in again.items() if each.offset >= 0}
-    return {place: each.offset for place, each in found.items() if each.offset >= 0}
+        found |= {
+            topic_partition: each for topic_partition, each in again.items() if each.offset >= 0
+        }
+    return {
+        topic_partition: each.offset for topic_partition, each in found.items() if each.offset >= 0
+    }

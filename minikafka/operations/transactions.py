@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from minikafka.operations.coordinators import TRANSACTIONS_TOPIC, ask_coordinators
+from minikafka.operations.coordinators import TRANSACTIONS_TOPIC, list_from_coordinators
 from minikafka.operations.survey import Survey
 from minikafka.operations.topics import leaders_of, partition_name
 from minikafka_client import (
@@ -43,7 +43,7 @@ async def list_transactions(
             timeout_ms=timeout_ms,
         )
 
-    return sorted(await ask_coordinators(survey, TRANSACTIONS_TOPIC, "transactions", ask))
+    return sorted(await list_from_coordinators(survey, TRANSACTIONS_TOPIC, "transactions", ask))
 
 
 async def describe_transactions(
@@ -67,7 +67,7 @@ async def describe_transactions(
 
 
 async def find_hanging(
-    survey: Survey, places: Iterable[TopicPartition], silent_since_ms: int
+    survey: Survey, topic_partitions: Iterable[TopicPartition], silent_since_ms: int
 ) -> list[tuple[TopicPartition, ProducerDescription]]:
     """Return the producers that have a hanging transaction and have not written since
     `silent_since_ms`.
@@ -75,37 +75,41 @@ async def find_hanging(
     If a coordinator is unavailable, an open transaction might belong to it and must not be aborted.
     In that case, the candidates are recorded in `survey.gaps` and not returned.
     """
-    leaders = await leaders_of(survey, places)
+    leaders = await leaders_of(survey, topic_partitions)
     producers = await survey.each(
         leaders,
         partition_name,
-        lambda place, ms: survey.admin.describe_producers(place, timeout_ms=ms),
+        lambda topic_partition, ms: survey.admin.describe_producers(topic_partition, timeout_ms=ms),
         leaders.get,
     )
     suspects = [
-        (place, producer)
-        for place, of_partition in producers.items()
+        (topic_partition, producer)
+        for topic_partition, of_partition in producers.items()
         for producer in of_partition
         if producer.transaction_start_offset >= 0 and producer.last_timestamp_ms < silent_since_ms
     ]
     if not suspects:
         return []
-    look = survey.aside()
+    lookup = survey.for_optional_data()
     listed = await list_transactions(
-        look, producer_ids=sorted({p.producer_id for _, p in suspects})
+        lookup, producer_ids=sorted({p.producer_id for _, p in suspects})
     )
     ids = [each.transactional_id for each in listed]
     known = {
-        (place, each.producer_id)
-        for each in await describe_transactions(look, ids, if_exists=True)
-        for place in each.partitions
+        (topic_partition, each.producer_id)
+        for each in await describe_transactions(lookup, ids, if_exists=True)
+        for topic_partition in each.partitions
     }
-    unknown = [(place, each) for place, each in suspects if (place, each.producer_id) not in known]
-    if not look.gaps:
+    unknown = [
+        (topic_partition, each)
+        for topic_partition, each in suspects
+        if (topic_partition, each.producer_id) not in known
+    ]
+    if not lookup.gaps:
         return unknown
-    for place, _ in unknown:
-        survey.miss(
-            partition_name(place),
-            f"cannot determine whether an open transaction is hanging ({look.gaps[0]})",
+    for topic_partition, _ in unknown:
+        survey.record_gap(
+            partition_name(topic_partition),
+            f"cannot determine whether an open transaction is hanging ({lookup.gaps[0]})",
         )
     return []

@@ -66,7 +66,7 @@ def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
     """
     if "api_timeout_ms" in arguments:
         return Survey(admin, arguments["api_timeout_ms"] / 1000)
-    return Survey(admin, roll_call=RollCall(lambda: Admin(bootstrap, **admin_arguments(arguments))))
+    return Survey(admin, liveness=RollCall(lambda: Admin(bootstrap, **admin_arguments(arguments))))
 
 
 def gap_lines(gaps: Iterable[Gap]) -> list[str]:

@@ -20,7 +20,7 @@ from minikafka.runtime.printable import printable
 from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
-_SOON_OVER_S = 1.0
+_PRELOAD_AFTER_S = 1.0
 """After this long, a command preloads the modules that it may need later, so that upgrading the
 package cannot break it. Most commands finish sooner.
 """
@@ -105,7 +105,7 @@ async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop, number)
-    loop.call_later(_SOON_OVER_S, lambda: pin_modules((), others=CODEC_MODULES))
+    loop.call_later(_PRELOAD_AFTER_S, lambda: pin_modules((), others=CODEC_MODULES))
     try:
         return await work
     except asyncio.CancelledError:

@@ -80,10 +80,14 @@ def _read(
         try:
             if not isinstance(topic, str) or not topic.strip():
                 raise ValueError("the topic is missing")
-            place, value = TopicPartition(topic.strip(), _whole("partition", partition)), parse(raw)
-            if found.setdefault(place, value) != value:
+            topic_partition, value = (
+                TopicPartition(topic.strip(), _whole("partition", partition)),
+                parse(raw),
+            )
+            if found.setdefault(topic_partition, value) != value:
                 raise ValueError(
-                    f"{topic}-{partition} is listed twice; the earlier entry has {found[place]}"
+                    f"{topic}-{partition} is listed twice; the earlier entry has "
+                    f"{found[topic_partition]}"
                 )
         except ValueError as error:
             raise ToolError(f"{path}: {where}: {error}") from None

@@ -28,7 +28,7 @@ def print_rows(columns: Mapping[str, str], rows: Rows, *, as_json: bool) -> None
         print_table(list(columns), rows)
 
 
-def tell(text: str) -> None:
+def print_message(text: str) -> None:
     """Print a message to stderr after flushing stdout, so that the output stays in order."""
     sys.stdout.flush()
     sys.stderr.write(printable(text) + "\n")
@@ -56,12 +56,12 @@ def joined(numbers: Iterable[int]) -> str:
     return ",".join(map(str, numbers))
 
 
-def by_topic_text(places: Iterable[tuple[str, int]]) -> str | None:
+def by_topic_text(topic_partitions: Iterable[tuple[str, int]]) -> str | None:
     """Format partitions grouped by topic, as in `orders:0,1 payments:2`. Return None if there are
     none.
     """
     topics: dict[str, list[int]] = {}
-    for topic, partition in sorted(places):
+    for topic, partition in sorted(topic_partitions):
         topics.setdefault(topic, []).append(partition)
     return " ".join(f"{topic}:{joined(numbers)}" for topic, numbers in topics.items()) or None
 

@@ -27,15 +27,15 @@ class Progress:
         self.size_bytes += size_bytes
         if self._shown and (now := self._loop.time()) - self._last >= _EVERY_S:
             self._last = now
-            self._say("\r")
+            self._draw("\r")
 
     def end(self) -> None:
         """Print the final counts."""
         if self._shown:
-            self._say("\r")
+            self._draw("\r")
             sys.stderr.write("\n")
 
-    def _say(self, before: str) -> None:
+    def _draw(self, before: str) -> None:
         elapsed = max(self._loop.time() - self._started, 0.001)
         rate = f"{self.records / elapsed:,.0f} records/s, {size_text(self.size_bytes / elapsed)}/s"
         text = f"{self.records:,} records, {size_text(self.size_bytes)}, {rate}"

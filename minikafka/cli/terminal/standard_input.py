@@ -29,16 +29,16 @@ async def _chunks(fd: int) -> AsyncIterator[bytes]:
     loop = asyncio.get_running_loop()
     watched = True
     while True:
-        turn = loop.create_future()
+        readable = loop.create_future()
         if watched:
             try:
-                loop.add_reader(fd, _wake, turn)
+                loop.add_reader(fd, _wake, readable)
             except PermissionError:
                 watched = False  # A regular file is always readable and cannot be polled.
         if not watched:
-            loop.call_soon(_wake, turn)
+            loop.call_soon(_wake, readable)
         try:
-            await turn
+            await readable
         finally:
             if watched:
                 loop.remove_reader(fd)
@@ -48,6 +48,6 @@ async def _chunks(fd: int) -> AsyncIterator[bytes]:
         yield chunk
 
 
-def _wake(turn: asyncio.Future[None]) -> None:
-    if not turn.done():
-        turn.set_result(None)
+def _wake(readable: asyncio.Future[None]) -> None:
+    if not readable.done():
+        readable.set_result(None)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-from minikafka.console.asking import Refusal
+from minikafka.console.arguments import RequestError
 from minikafka.records.batch import BatchHeader
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
@@ -27,7 +27,7 @@ class Entry(NamedTuple):
     `sizes` holds the full sizes of the key and the value, because `record` may be truncated.
     """
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     record: Record
     batch: BatchHeader
     kind: str
@@ -52,7 +52,7 @@ class Entry(NamedTuple):
 
 
 def entries_of(
-    place: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
+    topic_partition: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
 ) -> Iterator[Entry]:
     """Yield an entry for each record in a batch.
 
@@ -68,26 +68,26 @@ def entries_of(
         raise CorruptData(text) from error
     for record in records if is_forward else reversed(records):
         sizes = len(record.key or b""), len(record.value or b"")
-        yield Entry(place, record, batch.header, batch.kind, sizes, len(record.headers))
+        yield Entry(topic_partition, record, batch.header, batch.kind, sizes, len(record.headers))
 
 
-async def read_entry(admin: Admin, place: TopicPartition, offset: int) -> Entry:
+async def read_entry(admin: Admin, topic_partition: TopicPartition, offset: int) -> Entry:
     """Fetch the complete record at an offset.
 
-    Raises Refusal if there is no such record, and ClientError if the fetch fails.
+    Raises RequestError if there is no such record, and ClientError if the fetch fails.
     """
     try:
-        batches = await admin.read_batches(place, offset, max_bytes=1)
+        batches = await admin.read_batches(topic_partition, offset, max_bytes=1)
     except BrokerError as error:
         if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
         batches = []
     for batch in batches:
-        for entry in entries_of(place, batch):
+        for entry in entries_of(topic_partition, batch):
             if entry.record.offset == offset:
                 return entry
     text = (
         f"There is no record at offset {offset}. It has not been written yet, or it was deleted "
         "or compacted away."
     )
-    raise Refusal(text, HTTPStatus.NOT_FOUND)
+    raise RequestError(text, HTTPStatus.NOT_FOUND)

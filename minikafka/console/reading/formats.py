@@ -12,7 +12,7 @@ import struct
 from codecs import getincrementaldecoder
 from typing import Final, Literal
 
-from minikafka.console.asking import Json, long
+from minikafka.console.arguments import Json, long
 from minikafka.console.reading.entries import Entry
 from minikafka.console.reading.registry import RegistryReader
 from minikafka.records.control import ControlType, decode_control_key
@@ -61,7 +61,7 @@ class Presenter:
         record, batch = entry.record, entry.batch
         is_marker = entry.kind == "marker"
         return {
-            "partition": entry.place.partition,
+            "partition": entry.topic_partition.partition,
             "offset": long(record.offset),
             "timestamp": long(record.timestamp),
             "kind": entry.kind,
@@ -80,7 +80,7 @@ class Presenter:
         data = entry.record.key if field == "key" else entry.record.value
         size_bytes, wanted, note = entry.sizes[field == "value"], self._formats[field], ""
         if data and self._registry and wanted in ("", "registry") and len(data) == size_bytes:
-            context = SerializationContext(entry.place.topic, field)
+            context = SerializationContext(entry.topic_partition.topic, field)
             try:
                 decoded = await self._registry.decode(data, entry.record.headers, context)
             except ValueError as error:

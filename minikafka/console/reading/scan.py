@@ -26,12 +26,12 @@ _LONGEST_S: Final = 3.0
 
 
 @dataclass
-class Stretch:
+class OffsetRange:
     """The range of a partition's offsets, from `start` up to `end`, that has not been returned
     yet.
     """
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     start: int
     end: int
 
@@ -55,8 +55,8 @@ class _Reader:
     `width` is the number of offsets that the next backward fetch covers.
     """
 
-    stretch: Stretch
-    unread: Stretch
+    offset_range: OffsetRange
+    unread: OffsetRange
     width: int
     found: deque[Entry] = field(default_factory=deque)
 
@@ -70,14 +70,16 @@ class Scan:
     """
 
     def __init__(
-        self, survey: Survey, stretches: list[Stretch], search: str, is_forward: bool
+        self, survey: Survey, ranges: list[OffsetRange], search: str, is_forward: bool
     ) -> None:
         self._survey = survey
         self._search = search.encode().lower()
         self._is_forward = is_forward
-        filled = [each for each in stretches if each.length]
+        filled = [each for each in ranges if each.length]
         self._share = min(PAGE_RECORDS, _KEPT_RECORDS // max(1, len(filled)))
-        self._readers = [_Reader(s, Stretch(s.place, s.start, s.end), self._share) for s in filled]
+        self._readers = [
+            _Reader(s, OffsetRange(s.topic_partition, s.start, s.end), self._share) for s in filled
+        ]
         self._read_bytes = 0
         self._now_s = asyncio.get_running_loop().time
         self._until_s = 0.0
@@ -106,18 +108,18 @@ class Scan:
             else:
                 break
         for reader in self._readers:
-            self._move(reader.stretch, reader)
+            self._move(reader.offset_range, reader)
         return page
 
     def _is_spent(self) -> bool:
         return self._read_bytes > _PAGE_BYTES or self._now_s() > self._until_s
 
-    def _move(self, stretch: Stretch, reader: _Reader) -> None:
+    def _move(self, offset_range: OffsetRange, reader: _Reader) -> None:
         if reader.found:
             reached = reader.found[0].record.offset + (0 if self._is_forward else 1)
         else:
             reached = reader.unread.start if self._is_forward else reader.unread.end
-        stretch.advance(reached, is_forward=self._is_forward)
+        offset_range.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
         """Perform one fetch for a partition and buffer the matching records."""
@@ -125,11 +127,11 @@ class Scan:
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
         try:
             batches = await self._survey.admin.read_batches(
-                unread.place, first, max_bytes=_FETCH_BYTES
+                unread.topic_partition, first, max_bytes=_FETCH_BYTES
             )
         except ClientError as error:
-            self._survey.miss(partition_name(unread.place), error)
-            self._move(reader.stretch, reader)
+            self._survey.record_gap(partition_name(unread.topic_partition), error)
+            self._move(reader.offset_range, reader)
             self._readers.remove(reader)
             return
         self._read_bytes += sum(len(each.data) for each in batches)
@@ -170,7 +172,7 @@ class Scan:
         """
         unread, is_forward = reader.unread, self._is_forward
         try:
-            for entry in entries_of(unread.place, batch, is_forward=is_forward):
+            for entry in entries_of(unread.topic_partition, batch, is_forward=is_forward):
                 offset = entry.record.offset
                 if unread.start <= offset < unread.end and self._matches(entry):
                     reader.found.append(entry.shortened())
@@ -180,7 +182,7 @@ class Scan:
         except CorruptData as error:
             # Store only the text, because the exception's traceback references the decompressed
             # batch.
-            self._survey.miss(partition_name(unread.place), str(error))
+            self._survey.record_gap(partition_name(unread.topic_partition), str(error))
         return False
 
     def _matches(self, entry: Entry) -> bool:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.console.asking import Arguments, Json
-from minikafka.console.watching.readings import Question
-from minikafka.console.watching.visit import Visit
+from minikafka.console.arguments import Arguments, Json
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session
 from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
 
 _USERS_TIMEOUT_MS: Final = 5000
@@ -20,7 +20,7 @@ async def _users(admin: Admin) -> _Rows:
     return [[user, name, str(count)] for user, own in users.items() for name, count in own.items()]
 
 
-async def _rights(admin: Admin) -> _Rows:
+async def _acls(admin: Admin) -> _Rows:
     return [
         [
             acl.principal,
@@ -47,10 +47,10 @@ async def _quotas(admin: Admin) -> _Rows:
     ]
 
 
-_KINDS: Final = {"users": _users, "rights": _rights, "quotas": _quotas}
+_KINDS: Final = {"users": _users, "rights": _acls, "quotas": _quotas}
 
 
-async def listing(visit: Visit, arguments: Arguments) -> Json:
+async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of users, ACLs or quotas.
 
     If the cluster rejects the request, the `refusal` field contains the reason.
@@ -58,11 +58,11 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
     kind = arguments.choice("kind", _KINDS)
 
     async def ask() -> _Rows:
-        return sorted(await _KINDS[kind](await visit.admin("access")))
+        return sorted(await _KINDS[kind](await session.admin("access")))
 
     rows, refusal = [], None
     try:
-        rows = await visit.readings.get(Question(kind, ask, lambda found: 2 + len(found) / 500))
+        rows = await session.cache.get(Query(kind, ask, lambda found: 2 + len(found) / 500))
     except BrokerError as error:
         is_open = error.code is ErrorCode.SECURITY_DISABLED
         refusal = (
@@ -70,5 +70,5 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
             if is_open
             else str(error)
         )
-    shown, place = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
-    return {"rows": list(shown), **place, "refusal": refusal}
+    shown, paging = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
+    return {"rows": list(shown), **paging, "refusal": refusal}

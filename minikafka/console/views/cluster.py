@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.console.asking import Arguments, Json, long
-from minikafka.console.watching.logs import roll_call_question, sizes_question
-from minikafka.console.watching.readings import Question
+from minikafka.console.arguments import Arguments, Json, long
+from minikafka.console.watching.logs import liveness_query, sizes_query
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology, is_under_replicated
-from minikafka.console.watching.visit import Visit
 from minikafka.doctor import Report, examine_cluster
 from minikafka_client import QuorumDescription
 
@@ -16,34 +16,34 @@ _EXAMINED_A_SECOND: Final = 25
 _DOCTOR_TIMEOUT_S: Final = 2.5
 
 
-def keep_history(visit: Visit) -> None:
+def keep_history(session: Session) -> None:
     """Refresh the data for the timeline and the rate charts, even if no open page shows them."""
-    visit.readings.peek(visit.topology_question)
-    visit.readings.peek(roll_call_question(visit))
-    visit.readings.peek(sizes_question(visit))
+    session.cache.peek(session.topology_query)
+    session.cache.peek(liveness_query(session))
+    session.cache.peek(sizes_query(session))
 
 
-async def overview(visit: Visit, _: Arguments) -> Json:
+async def overview(session: Session, _: Arguments) -> Json:
     """Return the brokers, quorum and timeline. This uses only metadata, so it is fast on any
     cluster.
     """
-    topology = await visit.topology()
+    topology = await session.topology()
     error = topology.quorum_error
     why = str(error).removeprefix("quorum: ")
     return {
         "id": topology.cluster_id,
-        "brokers": describe_brokers(visit, topology),
+        "brokers": describe_brokers(session, topology),
         "quorum": topology.quorum and _quorum(topology.quorum),
         "topics": len(topology.topics),
         "partitions": len(topology.partitions),
         "underReplicated": sum(map(is_under_replicated, topology.partitions.values())),
         "offline": topology.leader_counts[-1],
-        "timeline": visit.history.timeline.shown(),
+        "timeline": session.history.timeline.shown(),
         "missing": [] if error is None else [f"The quorum could not be described: {why}"],
     }
 
 
-def describe_brokers(visit: Visit, topology: Topology) -> list[Json]:
+def describe_brokers(session: Session, topology: Topology) -> list[Json]:
     """Return the state, role and replica counts of each broker.
 
     The active controller is taken from the quorum, because the controller id in a Metadata response
@@ -53,7 +53,7 @@ def describe_brokers(visit: Visit, topology: Topology) -> list[Json]:
     if (quorum := topology.quorum) is not None:
         roles = {voter.replica_id: "voter" for voter in quorum.voters}
         roles[quorum.leader_id] = "active controller"
-    states = dict.fromkeys(visit.calls.silent, "silent")
+    states = dict.fromkeys(session.calls.silent, "silent")
     return [
         {
             "id": each.node_id,
@@ -81,35 +81,35 @@ def _quorum(quorum: QuorumDescription) -> Json:
     }
 
 
-async def rates(visit: Visit, _: Arguments) -> Json:
+async def rates(session: Session, _: Arguments) -> Json:
     """Return the cluster's record and byte rates, computed from log end offsets and log sizes."""
-    sizes = await visit.readings.get(sizes_question(visit))
+    sizes = await session.cache.get(sizes_query(session))
     return {
-        "records": list(visit.history.records.series.points),
-        "bytes": list(visit.history.bytes.series.points),
+        "records": list(session.history.records.series.points),
+        "bytes": list(session.history.bytes.series.points),
         "sizes": {broker: long(size) for broker, size in sizes.of_brokers.items()},
     }
 
 
-async def health(visit: Visit, _: Arguments) -> Json:
+async def health(session: Session, _: Arguments) -> Json:
     """Return the doctor's findings for the cluster.
 
     After each new timeline event, the result of a quick check is returned until the full check has
     finished. The full check observes groups for several seconds to detect stalled consumers.
     """
-    topology = await visit.topology()
+    topology = await session.topology()
     every_s = max(10, len(topology.partitions) / _EXAMINED_A_SECOND)
 
-    def question(name: str, good_for_s: float, **options: float) -> Question[Report]:
+    def query(name: str, ttl_s: float, **options: float) -> Query[Report]:
         async def ask() -> Report:
-            admin = await visit.admin("doctor")
+            admin = await session.admin("doctor")
             return await examine_cluster(admin, timeout_s=_DOCTOR_TIMEOUT_S, **options)
 
-        key = name, visit.history.timeline.count
-        return Question(key, ask, lambda _: good_for_s, outlives_changes=True)
+        key = name, session.history.timeline.count
+        return Query(key, ask, lambda _: ttl_s, outlives_changes=True)
 
-    report = await visit.readings.get(question("glance", float("inf"), watch_s=0))
-    report = visit.readings.peek(question("examination", every_s)) or report
+    report = await session.cache.get(query("glance", float("inf"), watch_s=0))
+    report = session.cache.peek(query("examination", every_s)) or report
     return {
         "summary": report.summary,
         "findings": [{"problem": each.problem, "remedy": each.remedy} for each in report.findings],

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from minikafka.console.asking import INT32_MAX, INT64_MAX, Arguments, Json, Refusal, long
-from minikafka.console.watching.visit import Visit, sentences
+from minikafka.console.arguments import INT32_MAX, INT64_MAX, Arguments, Json, RequestError, long
+from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import (
     OffsetChange,
     ResetPlan,
@@ -32,21 +32,23 @@ def _target(arguments: Arguments) -> ResetTarget:
             return ShiftBy(arguments.number("number", -INT64_MAX))
 
 
-async def _places(visit: Visit, topic: str) -> list[TopicPartition]:
-    numbers = (await visit.topology()).topic(topic).partitions
+async def _partitions_of(session: Session, topic: str) -> list[TopicPartition]:
+    numbers = (await session.topology()).topic(topic).partitions
     return [TopicPartition(topic, number) for number in numbers]
 
 
-async def plan(visit: Visit, arguments: Arguments) -> Json:
+async def plan(session: Session, arguments: Arguments) -> Json:
     """Return the old and new offsets of a planned reset, for one topic or for all topics.
 
     The request fails if the offsets of any partition are unavailable.
     """
-    places = await _places(visit, arguments.text("topic")) if arguments.has("topic") else None
-    survey = await visit.survey()
-    planned = await plan_reset(survey, arguments.text("id"), _target(arguments), places)
+    topic_partitions = (
+        await _partitions_of(session, arguments.text("topic")) if arguments.has("topic") else None
+    )
+    survey = await session.survey()
+    planned = await plan_reset(survey, arguments.text("id"), _target(arguments), topic_partitions)
     if survey.gaps:
-        raise Refusal(" ".join(sentences(survey.gaps)))
+        raise RequestError(" ".join(describe_gaps(survey.gaps)))
     moves = [
         {"topic": topic, "partition": number, "old": long(before), "new": long(after)}
         for (topic, number), before, after in planned.changes
@@ -54,7 +56,7 @@ async def plan(visit: Visit, arguments: Arguments) -> Json:
     return {"moves": moves}
 
 
-async def reset(visit: Visit, arguments: Arguments) -> None:
+async def reset(session: Session, arguments: Arguments) -> None:
     """Commit exactly the offsets that the plan showed, even if the logs have grown since then."""
     changes = [
         OffsetChange(
@@ -65,18 +67,18 @@ async def reset(visit: Visit, arguments: Arguments) -> None:
         for move in arguments.objects("moves")
     ]
     shown = ResetPlan(arguments.text("id"), changes, arguments.text("type", "") == SHARE)
-    await apply_reset(await visit.admin(), shown)
+    await apply_reset(await session.admin(), shown)
 
 
-async def forget(visit: Visit, arguments: Arguments) -> None:
+async def forget(session: Session, arguments: Arguments) -> None:
     """Delete a group's offsets in one topic."""
-    admin, group, topic = await visit.admin(), arguments.text("id"), arguments.text("topic")
+    admin, group, topic = await session.admin(), arguments.text("id"), arguments.text("topic")
     if arguments.text("type", "") == SHARE:
         await admin.delete_share_group_offsets(group, [topic])
     else:
-        await admin.delete_group_offsets(group, await _places(visit, topic))
+        await admin.delete_group_offsets(group, await _partitions_of(session, topic))
 
 
-async def delete(visit: Visit, arguments: Arguments) -> None:
+async def delete(session: Session, arguments: Arguments) -> None:
     """Delete a group that has no members."""
-    await (await visit.admin()).delete_group(arguments.text("id"))
+    await (await session.admin()).delete_group(arguments.text("id"))

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Final
 
-from minikafka.console.asking import Arguments, Json, Refusal, long
-from minikafka.console.watching.readings import Question
+from minikafka.console.arguments import Arguments, Json, RequestError, long
+from minikafka.console.watching.query_cache import Query
 from minikafka.console.watching.rebalances import GroupHistory, member_names
-from minikafka.console.watching.visit import Visit, sentences
+from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.operations import GroupLag, group_lags, list_groups
 from minikafka.operations.topics import partition_name
 from minikafka_client import (
@@ -27,71 +27,71 @@ _MEMBERS_SHOWN: Final = 100
 _OWNED_SHOWN: Final = 24
 
 
-def listing_question(visit: Visit) -> Question[tuple[list[GroupListing], list[str]]]:
+def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]]]:
     """Return the cached query for all groups, sorted by name, and notes about any missing
     groups.
     """
 
     async def ask() -> tuple[list[GroupListing], list[str]]:
-        survey = await visit.survey()
-        return await list_groups(survey), sentences(survey.gaps)
+        survey = await session.survey()
+        return await list_groups(survey), describe_gaps(survey.gaps)
 
-    return Question("groups", ask, lambda found: max(1, len(found[0]) / _LISTED_A_SECOND))
-
-
-async def _listed(visit: Visit, arguments: Arguments) -> tuple[Sequence[GroupListing], Json]:
-    groups, missing = await visit.readings.get(listing_question(visit))
-    rows, place = arguments.page_of([each for each in groups if arguments.matches(each.group_id)])
-    return rows, place | {"missing": missing}
+    return Query("groups", ask, lambda found: max(1, len(found[0]) / _LISTED_A_SECOND))
 
 
-async def listing(visit: Visit, arguments: Arguments) -> Json:
+async def _listed(session: Session, arguments: Arguments) -> tuple[Sequence[GroupListing], Json]:
+    groups, missing = await session.cache.get(listing_query(session))
+    rows, paging = arguments.page_of([each for each in groups if arguments.matches(each.group_id)])
+    return rows, paging | {"missing": missing}
+
+
+async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of the list of groups."""
-    groups, place = await _listed(visit, arguments)
+    groups, paging = await _listed(session, arguments)
     rows = [{"id": g.group_id, "type": g.group_type or "classic", "state": g.state} for g in groups]
-    return {"rows": rows, **place}
+    return {"rows": rows, **paging}
 
 
-async def lags(visit: Visit, arguments: Arguments) -> list[tuple[str, str | None]]:
+async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
     """Return the name and total lag of each group on one page of the list."""
-    names = tuple(each.group_id for each in (await _listed(visit, arguments))[0])
+    names = tuple(each.group_id for each in (await _listed(session, arguments))[0])
 
     async def ask() -> tuple[list[tuple[str, str | None]], float]:
-        found = await group_lags(await visit.survey(), names)
+        found = await group_lags(await session.survey(), names)
         every_s = len(names) / _DESCRIBED_A_SECOND + sum(map(_cost_s, found))
         return [(each.group.group_id, long(_lag(each))) for each in found], every_s
 
-    return (await visit.readings.get(Question(("lags", names), ask, lambda found: found[1])))[0]
+    return (await session.cache.get(Query(("lags", names), ask, lambda found: found[1])))[0]
 
 
-async def single(visit: Visit, arguments: Arguments) -> Json:
+async def single(session: Session, arguments: Arguments) -> Json:
     """Return the details of one group, with one page of its partitions."""
     name = arguments.text("id")
-    history = visit.history.groups.get(name, GroupHistory)
+    history = session.history.groups.get(name, GroupHistory)
 
     async def ask() -> tuple[GroupLag, list[str]]:
-        survey = await visit.survey()
+        survey = await session.survey()
         for found in await group_lags(survey, [name]):
-            history.look(visit.now_ms(), found.group, _cost_s(found))
+            history.poll(session.now_ms(), found.group, _cost_s(found))
             if (lag := _lag(found)) is not None and not survey.gaps:
-                history.lags.add(visit.now_ms(), lag, _cost_s(found))
-            return found, sentences(survey.gaps)
-        raise Refusal(" ".join(sentences(survey.gaps)), HTTPStatus.NOT_FOUND)
+                history.lags.add(session.now_ms(), lag, _cost_s(found))
+            return found, describe_gaps(survey.gaps)
+        raise RequestError(" ".join(describe_gaps(survey.gaps)), HTTPStatus.NOT_FOUND)
 
-    question = Question(("group", name), ask, lambda found: max(0.3, _cost_s(found[0])))
-    found, missing = await visit.readings.get(question)
+    query = Query(("group", name), ask, lambda found: max(0.3, _cost_s(found[0])))
+    found, missing = await session.cache.get(query)
     group, partitions = found.group, found.partitions
     names = member_names(group.members)
     owners: dict[TopicPartition, list[str]] = {}
     for member in group.members:
         for owned in member.assignment:
             owners.setdefault(owned, []).append(names[member.member_id])
-    shown, place = arguments.page_of(partitions)
+    shown, paging = arguments.page_of(partitions)
     details = found.details
     threads = details.members if isinstance(details, StreamsGroupDescription) else []
     standbys = {each.member_id: each.standby_tasks for each in threads}
     return {
-        "type": found.group_type or await _listed_type(visit, name),
+        "type": found.group_type or await _listed_type(session, name),
         "state": group.state,
         "assignor": group.protocol,
         "members": [
@@ -99,31 +99,31 @@ async def single(visit: Visit, arguments: Arguments) -> Json:
             for m in sorted(group.members)[:_MEMBERS_SHOWN]
         ],
         "memberCount": len(group.members),
-        "topics": sorted({each.place.topic for each in partitions}),
+        "topics": sorted({each.topic_partition.topic for each in partitions}),
         "rows": [
             {
-                "topic": each.place.topic,
-                "partition": each.place.partition,
+                "topic": each.topic_partition.topic,
+                "partition": each.topic_partition.partition,
                 "committed": long(each.offset),
                 "end": long(each.end_offset),
                 "lag": long(each.lag),
-                "owners": owners.get(each.place, [])[:_OWNED_SHOWN],
+                "owners": owners.get(each.topic_partition, [])[:_OWNED_SHOWN],
             }
             for each in shown
         ],
-        **place,
+        **paging,
         "lags": list(history.lags.points),
         "timeline": history.timeline.shown(),
         "missing": missing,
     }
 
 
-async def _listed_type(visit: Visit, name: str) -> str:
+async def _listed_type(session: Session, name: str) -> str:
     """Return a group's type from the list of groups, or an empty string if it is not listed yet.
 
     The group's description does not distinguish classic groups from consumer groups.
     """
-    groups, _ = await visit.readings.glance(listing_question(visit)) or ([], [])
+    groups, _ = await session.cache.get_briefly(listing_query(session)) or ([], [])
     return next((each.group_type or "classic" for each in groups if each.group_id == name), "")
 
 

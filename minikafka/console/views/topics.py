@@ -8,13 +8,13 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from minikafka.console.asking import Arguments, Json, long
-from minikafka.console.views.groups import listing_question
+from minikafka.console.arguments import Arguments, Json, long
+from minikafka.console.views.groups import listing_query
 from minikafka.console.watching.history import Rate
-from minikafka.console.watching.logs import describe_partitions, sizes_question
-from minikafka.console.watching.readings import Question
+from minikafka.console.watching.logs import describe_partitions, sizes_query
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.console.watching.topology import Topology, is_under_replicated
-from minikafka.console.watching.visit import Visit, sentences
 from minikafka.operations import Survey
 from minikafka.operations.group_kinds import SHARE
 from minikafka_client import (
@@ -61,9 +61,9 @@ def _listed(topology: Topology, arguments: Arguments) -> tuple[Sequence[TopicDes
     return arguments.page_of(shown)
 
 
-async def listing(visit: Visit, arguments: Arguments) -> Json:
+async def listing(session: Session, arguments: Arguments) -> Json:
     """Return one page of the list of topics."""
-    topics, place = _listed(await visit.topology(), arguments)
+    topics, paging = _listed(await session.topology(), arguments)
     rows = [
         {
             "name": topic.name,
@@ -74,95 +74,98 @@ async def listing(visit: Visit, arguments: Arguments) -> Json:
         }
         for topic in topics
     ]
-    return {"rows": rows, **place}
+    return {"rows": rows, **paging}
 
 
-async def sizes(visit: Visit, arguments: Arguments) -> list[tuple[str, str | None]]:
+async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
     """Return (name, size) pairs for the topic `name`, or for the topics on one page of the list."""
-    known = (await visit.readings.get(sizes_question(visit))).of_topics
+    known = (await session.cache.get(sizes_query(session))).of_topics
     if arguments.has("name"):
         names = [arguments.text("name")]
     else:
-        names = [topic.name for topic in _listed(await visit.topology(), arguments)[0]]
+        names = [topic.name for topic in _listed(await session.topology(), arguments)[0]]
     return [(name, long(known.get(name))) for name in names]
 
 
 def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPartition], Json]:
-    numbers, place = arguments.page_of(sorted(topic.partitions), _PARTITIONS_PER_PAGE)
-    return [TopicPartition(topic.name, number) for number in numbers], place
+    numbers, paging = arguments.page_of(sorted(topic.partitions), _PARTITIONS_PER_PAGE)
+    return [TopicPartition(topic.name, number) for number in numbers], paging
 
 
-async def partitions(visit: Visit, arguments: Arguments) -> Json:
+async def partitions(session: Session, arguments: Arguments) -> Json:
     """Return the current state of one page of a topic's partitions.
 
     The offsets of the topic's groups are included only if they are available quickly.
     """
-    topology, name = await visit.topology(), arguments.text("name")
-    places, place = _shown(topology.topic(name), arguments)
-    known = visit.readings.peek(sizes_question(visit))
-    settings = visit.readings.peek(_configs_question(visit, name)) or {}
+    topology, name = await session.topology(), arguments.text("name")
+    topic_partitions, paging = _shown(topology.topic(name), arguments)
+    known = session.cache.peek(sizes_query(session))
+    settings = session.cache.peek(_configs_query(session, name)) or {}
     # Read the group offsets before the partition offsets. Otherwise a group could appear to be past
     # the high watermark.
-    readers = await visit.readings.glance(_readers_question(visit, places))
-    rows = await describe_partitions(visit, topology, places, known)
-    rate = visit.history.topics.get((name, place["page"]), Rate)
-    ends = zip(places, (row["highWatermark"] for row in rows), strict=True)
-    rate.add(visit.now_ms(), {each: int(end) for each, end in ends if end is not None})
+    readers = await session.cache.get_briefly(_readers_query(session, topic_partitions))
+    rows = await describe_partitions(session, topology, topic_partitions, known)
+    rate = session.history.topics.get((name, paging["page"]), Rate)
+    ends = zip(topic_partitions, (row["highWatermark"] for row in rows), strict=True)
+    rate.add(session.now_ms(), {each: int(end) for each, end in ends if end is not None})
     minimum = settings.get("min.insync.replicas")
     return {
         "rows": rows,
-        **place,
+        **paging,
         "readers": readers,
         "minInSync": int(minimum.value) if minimum and minimum.value else None,
         "records": list(rate.series.points),
-        "timeline": visit.history.timeline.shown(name),
+        "timeline": session.history.timeline.shown(name),
     }
 
 
-def _readers_question(visit: Visit, places: list[TopicPartition]) -> Question[Json]:
+def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> Query[Json]:
     """Return the cached query for the offsets that a topic's first few groups have in the
     partitions.
     """
 
     async def ask() -> Json:
-        readership = await visit.readings.get(_readership_question(visit))
-        survey, groups = await visit.survey(), readership.first.get(places[0].topic, [])
+        readership = await session.cache.get(_readership_query(session))
+        survey, groups = await session.survey(), readership.first.get(topic_partitions[0].topic, [])
         offsets: _Offsets = {each.group_id: {} for each in groups}
         offsets |= await _offsets_of(survey, groups)
         return {
             "groups": [
-                {"group": name, "offsets": {p.partition: long(own[p]) for p in places if p in own}}
+                {
+                    "group": name,
+                    "offsets": {p.partition: long(own[p]) for p in topic_partitions if p in own},
+                }
                 for name, own in offsets.items()
             ],
-            "total": readership.counts[places[0].topic],
-            "missing": readership.missing or sentences(survey.gaps),
+            "total": readership.counts[topic_partitions[0].topic],
+            "missing": readership.missing or describe_gaps(survey.gaps),
         }
 
-    return Question(("positions", *places), ask, lambda _: 0.4)
+    return Query(("positions", *topic_partitions), ask, lambda _: 0.4)
 
 
-def _readership_question(visit: Visit) -> Question[_Readership]:
+def _readership_query(session: Session) -> Query[_Readership]:
     """Return the cached query that finds the groups that consume each topic.
 
     Kafka has no request for this, so the query fetches the offsets of all groups.
     """
 
     async def ask() -> _Readership:
-        groups, missing = await visit.readings.get(listing_question(visit))
-        survey = await visit.survey()
+        groups, missing = await session.cache.get(listing_query(session))
+        survey = await session.survey()
         first: dict[str, list[GroupListing]] = {}
         counts: Counter[str] = Counter()
         for start in range(0, len(groups), _GROUPS_A_REQUEST):
             some = groups[start : start + _GROUPS_A_REQUEST]
             offsets = await _offsets_of(survey, some)
             for group in some:
-                for topic in {place.topic for place in offsets.get(group.group_id, ())}:
+                for topic in {each.topic for each in offsets.get(group.group_id, ())}:
                     counts[topic] += 1
                     if counts[topic] <= _READERS_SHOWN:
                         first.setdefault(topic, []).append(group)
-        return _Readership(first, counts, len(groups), missing or sentences(survey.gaps))
+        return _Readership(first, counts, len(groups), missing or describe_gaps(survey.gaps))
 
-    return Question("readers", ask, lambda found: max(3, found.group_count / _GROUPS_A_SECOND))
+    return Query("readers", ask, lambda found: max(3, found.group_count / _GROUPS_A_SECOND))
 
 
 async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offsets:
@@ -170,7 +173,7 @@ async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offset
     admin = survey.admin
     queues = [each.group_id for each in groups if each.group_type == SHARE]
     others = [each.group_id for each in groups if each.group_type != SHARE]
-    found = await survey.ask(
+    found = await survey.try_request(
         "groups", lambda ms: admin.list_offsets_of_groups(others, timeout_ms=ms)
     )
     shared = await survey.each(
@@ -184,21 +187,21 @@ async def _offsets_of(survey: Survey, groups: Sequence[GroupListing]) -> _Offset
     }
 
 
-def _configs_question(visit: Visit, name: str) -> Question[dict[str, ConfigEntry]]:
+def _configs_query(session: Session, name: str) -> Query[dict[str, ConfigEntry]]:
     async def ask() -> dict[str, ConfigEntry]:
-        return await (await visit.admin()).describe_configs(ResourceType.TOPIC, name)
+        return await (await session.admin()).describe_configs(ResourceType.TOPIC, name)
 
-    return Question(("configs", name), ask, lambda _: 4)
+    return Query(("configs", name), ask, lambda _: 4)
 
 
-async def configs(visit: Visit, arguments: Arguments) -> list[Json]:
+async def configs(session: Session, arguments: Arguments) -> list[Json]:
     """Return a topic's configs, with topic-level overrides first.
 
     `fallback` is the value that a config would have without the override.
     """
     name = arguments.text("name")
-    (await visit.topology()).topic(name)
-    entries = await visit.readings.get(_configs_question(visit, name))
+    (await session.topology()).topic(name)
+    entries = await session.cache.get(_configs_query(session, name))
     own = ConfigSource.DYNAMIC_TOPIC_CONFIG
     return [
         {

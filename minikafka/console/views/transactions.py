@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.console.asking import Arguments, Json, long
+from minikafka.console.arguments import Arguments, Json, long
 from minikafka.console.watching.history import some_of
-from minikafka.console.watching.logs import leaders_marks
-from minikafka.console.watching.readings import Question
+from minikafka.console.watching.logs import leader_offsets
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session, describe_gaps
 from minikafka.console.watching.topology import Topology
-from minikafka.console.watching.visit import Visit, sentences
 from minikafka.operations import Survey
 from minikafka.operations.topics import partition_name
 from minikafka.operations.transactions import describe_transactions, list_transactions
@@ -20,15 +20,15 @@ _SHOWN: Final = 50
 _PARTITIONS_A_SECOND: Final = 150
 
 
-async def overview(visit: Visit, _: Arguments) -> Json:
+async def overview(session: Session, _: Arguments) -> Json:
     """Return the open transactions, and the producers that hold back a last stable offset.
 
     Every partition is checked, because no coordinator knows about a hanging transaction (KIP-664).
     """
-    topology = await visit.topology()
+    topology = await session.topology()
 
     async def ask() -> Json:
-        survey = await visit.survey()
+        survey = await session.survey()
         listed = await list_transactions(survey, states=_OPEN)
         names = {each.producer_id: each.transactional_id for each in listed}
         described = await describe_transactions(survey, [*names.values()][:_SHOWN], if_exists=True)
@@ -36,15 +36,15 @@ async def overview(visit: Visit, _: Arguments) -> Json:
             "open": [_transaction(each) for each in described if each.state in _OPEN],
             "total": len(names),
             "holds": await _holds(survey, topology, names),
-            "missing": sentences(survey.gaps),
+            "missing": describe_gaps(survey.gaps),
         }
 
-    def good_for_s(found: Json) -> float:
+    def ttl_s(found: Json) -> float:
         described = len(found["open"]) + len(found["holds"])
         return 0.5 + described / 10 + len(topology.partitions) / _PARTITIONS_A_SECOND
 
-    found = await visit.readings.get(Question("transactions", ask, good_for_s))
-    return found | {"now": visit.now_ms()}
+    found = await session.cache.get(Query("transactions", ask, ttl_s))
+    return found | {"now": session.now_ms()}
 
 
 def _transaction(transaction: TransactionDescription) -> Json:
@@ -60,23 +60,27 @@ def _transaction(transaction: TransactionDescription) -> Json:
 
 
 async def _holds(survey: Survey, topology: Topology, names: dict[int, str]) -> list[Json]:
-    highs = await leaders_marks(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
-    stables = await leaders_marks(survey, topology, [*highs], LogMark.LAST_STABLE)
+    highs = await leader_offsets(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
+    stables = await leader_offsets(survey, topology, [*highs], LogMark.LAST_STABLE)
     held = sorted((stables[p] - highs[p], p) for p in stables if stables[p] < highs[p])
-    places = [place for _, place in held[:_SHOWN]]
+    topic_partitions = [topic_partition for _, topic_partition in held[:_SHOWN]]
     producers = await survey.each(
-        places, partition_name, lambda p, ms: survey.admin.describe_producers(p, timeout_ms=ms)
+        topic_partitions,
+        partition_name,
+        lambda p, ms: survey.admin.describe_producers(p, timeout_ms=ms),
     )
     holds = []
-    for place in places:
-        by_start = {p.transaction_start_offset: p.producer_id for p in producers.get(place, ())}
-        holder = by_start.get(stables[place])
+    for topic_partition in topic_partitions:
+        by_start = {
+            p.transaction_start_offset: p.producer_id for p in producers.get(topic_partition, ())
+        }
+        holder = by_start.get(stables[topic_partition])
         holds.append(
             {
-                "topic": place.topic,
-                "partition": place.partition,
-                "lastStable": long(stables[place]),
-                "highWatermark": long(highs[place]),
+                "topic": topic_partition.topic,
+                "partition": topic_partition.partition,
+                "lastStable": long(stables[topic_partition]),
+                "highWatermark": long(highs[topic_partition]),
                 "producer": long(holder),
                 "transaction": None if holder is None else names.get(holder),
             }

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from minikafka.console.asking import INT32_MAX, Arguments, Json, Refusal, long
+from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError, long
 from minikafka.console.views.records import named_entry
-from minikafka.console.watching.visit import Visit
+from minikafka.console.watching.session import Session
 from minikafka.records.record import Record
 from minikafka_client import Producer
 
@@ -14,7 +14,7 @@ _WIDTHS: Final = {"int32": 4, "int64": 8}
 _DELIVERY_TIMEOUT_MS: Final = 15_000
 
 
-async def write(visit: Visit, arguments: Arguments) -> Json:
+async def write(session: Session, arguments: Arguments) -> Json:
     """Produce a record from the fields of a form.
 
     `keyAs` and `valueAs` specify how to encode the key and the value. Headers are `name=value`
@@ -23,21 +23,21 @@ async def write(visit: Visit, arguments: Arguments) -> Json:
     headers = tuple((name, value.encode()) for name, value in arguments.pairs("headers"))
     record = Record(-1, -1, _bytes(arguments, "key"), _bytes(arguments, "value"), headers)
     partition = arguments.number_or("partition", None, most=INT32_MAX)
-    return await _send(visit, arguments.text("name"), partition, record)
+    return await _send(session, arguments.text("name"), partition, record)
 
 
-async def resend(visit: Visit, arguments: Arguments) -> Json:
+async def resend(session: Session, arguments: Arguments) -> Json:
     """Copy a record's key, value and headers to the topic `to`.
 
     A copy to the same topic goes to the same partition.
     """
-    entry, topic = await named_entry(visit, arguments), arguments.text("to")
+    entry, topic = await named_entry(session, arguments), arguments.text("to")
     if entry.kind == "marker":
-        raise Refusal(
+        raise RequestError(
             "A transaction marker cannot be resent, because only the coordinator writes markers."
         )
-    partition = entry.place.partition if topic == entry.place.topic else None
-    return await _send(visit, topic, partition, entry.record)
+    partition = entry.topic_partition.partition if topic == entry.topic_partition.topic else None
+    return await _send(session, topic, partition, entry.record)
 
 
 def _bytes(arguments: Arguments, name: str) -> bytes | None:
@@ -51,17 +51,17 @@ def _bytes(arguments: Arguments, name: str) -> bytes | None:
     try:
         return bytes.fromhex(text) if kind == "hex" else text.encode()
     except ValueError:
-        raise Refusal(
+        raise RequestError(
             f"The {name} is not valid hex. Enter pairs of hex digits, such as 00 ff."
         ) from None
 
 
-async def _send(visit: Visit, topic: str, partition: int | None, record: Record) -> Json:
-    partitions = (await visit.topology()).topic(topic).partitions
+async def _send(session: Session, topic: str, partition: int | None, record: Record) -> Json:
+    partitions = (await session.topology()).topic(topic).partitions
     if partition is not None and partition not in partitions:
-        raise Refusal(f"The topic {topic} only has partitions 0 to {len(partitions) - 1}.")
+        raise RequestError(f"The topic {topic} only has partitions 0 to {len(partitions) - 1}.")
     producer: Producer = Producer(
-        visit.options.bootstrap, delivery_timeout_ms=_DELIVERY_TIMEOUT_MS, **visit.connection()
+        session.options.bootstrap, delivery_timeout_ms=_DELIVERY_TIMEOUT_MS, **session.connection()
     )
     async with producer:
         sent = await producer.send(

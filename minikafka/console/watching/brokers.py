@@ -13,7 +13,7 @@ from minikafka_client import BrokerError, ClientError
 
 T = TypeVar("T")
 
-_PATIENCE_S: Final = 1.0
+_WAIT_S: Final = 1.0
 _HEAD_START_S: Final = 0.3
 
 
@@ -46,7 +46,7 @@ class BrokerCalls:
         awaited = [task for broker, task in tasks.items() if broker not in self.silent]
         self.silent |= {broker: tasks[broker] for broker in due if broker in self.silent}
         if awaited:
-            await asyncio.wait(awaited, timeout=_PATIENCE_S)
+            await asyncio.wait(awaited, timeout=_WAIT_S)
         self.silent |= {broker: task for broker, task in tasks.items() if not task.done()}
         return dict(found)
 

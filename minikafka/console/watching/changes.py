@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.console.watching.history import Happening, Tone
+from minikafka.console.watching.history import TimelineEvent, Tone
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
 from minikafka_client import PartitionInfo
@@ -45,40 +45,45 @@ _Change = tuple[Tone, str, str]
 """A partition change: its tone, its text with `{}` for the partition names, and its explanation."""
 
 
-def changes_between(old: Topology, new: Topology) -> Iterator[Happening]:
+def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     """Yield an event for each difference between two topologies, with causes before their effects.
 
     Partitions with the same change share one event.
     """
     yield from _of_the_quorum(old, new)
     for broker in sorted(set(old.live) - set(new.live)):
-        yield Happening("bad", f"Broker {broker} is fenced.", _FENCED)
+        yield TimelineEvent("bad", f"Broker {broker} is fenced.", _FENCED)
     for broker in sorted(set(new.live) - set(old.live)):
-        yield Happening("good", f"Broker {broker} is unfenced.", _UNFENCED)
+        yield TimelineEvent("good", f"Broker {broker} is unfenced.", _UNFENCED)
     ids = [{(name, each.topic_id) for name, each in side.topics.items()} for side in (old, new)]
     for verb, topics in (("deleted", ids[0] - ids[1]), ("created", ids[1] - ids[0])):
         if topics:
             text = f"Topic {verb}: {{}}."
-            yield Happening("info", text, "", {name: [name] for name, _ in topics})
+            yield TimelineEvent("info", text, "", {name: [name] for name, _ in topics})
     lasting = {name for name, _ in ids[0] & ids[1]}
     alike: dict[_Change, dict[str, list[str]]] = {}
-    for place, now in new.partitions.items():
-        if place.topic in lasting and (before := old.partitions.get(place)) != now:
+    for topic_partition, now in new.partitions.items():
+        if (
+            topic_partition.topic in lasting
+            and (before := old.partitions.get(topic_partition)) != now
+        ):
             for change in _of_a_partition(before, now):
                 subjects = alike.setdefault(change, {})
-                subjects.setdefault(place.topic, []).append(partition_name(place))
+                subjects.setdefault(topic_partition.topic, []).append(
+                    partition_name(topic_partition)
+                )
     for change, subjects in alike.items():
-        yield Happening(*change, subjects)
+        yield TimelineEvent(*change, subjects)
 
 
-def _of_the_quorum(old: Topology, new: Topology) -> Iterator[Happening]:
+def _of_the_quorum(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     before, now = old.quorum, new.quorum
     if now is None:
         if before is not None:
-            yield Happening("bad", "No active controller is responding.", _NO_CONTROLLER)
+            yield TimelineEvent("bad", "No active controller is responding.", _NO_CONTROLLER)
     elif before is None or before.leader_epoch != now.leader_epoch:
         text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
-        yield Happening("info", text, _ELECTED)
+        yield TimelineEvent("info", text, _ELECTED)
 
 
 def _of_a_partition(old: PartitionInfo | None, new: PartitionInfo) -> Iterator[_Change]:

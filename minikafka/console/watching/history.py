@@ -8,7 +8,7 @@ from heapq import nsmallest
 from typing import Final, Generic, Literal, NamedTuple, TypeVar
 
 from minikafka import wording
-from minikafka.console.asking import Json
+from minikafka.console.arguments import Json
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -18,8 +18,8 @@ Tone = Literal["good", "warn", "bad", "info", "gap"]
 _NAMED: Final = 3
 _POINTS: Final = 300
 _POINT_EVERY_MS: Final = 1900
-_HAPPENINGS: Final = 200
-_HAPPENINGS_SHOWN: Final = 60
+_MAX_EVENTS: Final = 200
+_EVENTS_SHOWN: Final = 60
 _SUBJECTS: Final = 100_000
 """The maximum total number of topic and partition names in a timeline. A single event may name
 every partition of the cluster.
@@ -28,7 +28,7 @@ _GAP_MS: Final = 10_000
 """If a sample is this much later than scheduled, the console assumes that no page was open."""
 
 
-class Recent(Generic[K, V]):
+class LruCache(Generic[K, V]):
     """A mapping of limited size that evicts the least recently used entry."""
 
     def __init__(self, size: int) -> None:
@@ -89,7 +89,7 @@ class Rate(Generic[K]):
             self.series.add(at_ms, growth * 1000 / elapsed_ms, every_s)
 
 
-class Happening(NamedTuple):
+class TimelineEvent(NamedTuple):
     """A timeline event, which describes a change and explains its cause.
 
     `subjects` holds the names of the affected topics or partitions, grouped by topic. These names
@@ -105,7 +105,7 @@ class Happening(NamedTuple):
         """Return the number of topics or partitions that the event affects."""
         return sum(map(len, self.subjects.values()))
 
-    def told(self, topic: str | None) -> str:
+    def text_for(self, topic: str | None) -> str:
         """Return the event's text for one topic, or for all topics with internal topics listed
         last.
         """
@@ -131,32 +131,32 @@ class Timeline:
 
     def __init__(self) -> None:
         self.count = 0
-        self._entries: deque[tuple[int, int, Happening]] = deque()
+        self._entries: deque[tuple[int, int, TimelineEvent]] = deque()
         self._subject_count = 0
-        self._looked_at_ms: int | None = None
+        self._polled_at_ms: int | None = None
 
-    def look(self, at_ms: int, found: Iterable[Happening], every_s: float = 0) -> None:
+    def poll(self, at_ms: int, found: Iterable[TimelineEvent], every_s: float = 0) -> None:
         """Add the events found by one poll, preceded by a gap marker if the previous poll was long
         ago.
         """
-        away_ms = 0 if self._looked_at_ms is None else at_ms - self._looked_at_ms
-        self._looked_at_ms = at_ms
+        away_ms = 0 if self._polled_at_ms is None else at_ms - self._polled_at_ms
+        self._polled_at_ms = at_ms
         if away_ms > _GAP_MS + every_s * 1000:
             seconds = round(away_ms / 1000)
             away = f"{seconds} s" if seconds < 120 else f"{seconds // 60} min"
             why = "No console page was open, so only the net changes during this time are known."
-            self.add(at_ms, Happening("gap", f"Not monitored for {away}.", why))
-        for happening in found:
-            self.add(at_ms, happening)
+            self.add(at_ms, TimelineEvent("gap", f"Not monitored for {away}.", why))
+        for event in found:
+            self.add(at_ms, event)
 
-    def add(self, at_ms: int, happening: Happening) -> None:
+    def add(self, at_ms: int, event: TimelineEvent) -> None:
         """Add an event, discarding the oldest events if the timeline is full."""
         self.count += 1
-        self._subject_count += happening.subject_count()
+        self._subject_count += event.subject_count()
         entries = self._entries
-        while entries and (len(entries) >= _HAPPENINGS or self._subject_count > _SUBJECTS):
+        while entries and (len(entries) >= _MAX_EVENTS or self._subject_count > _SUBJECTS):
             self._subject_count -= entries.popleft()[2].subject_count()
-        entries.append((self.count, at_ms, happening))
+        entries.append((self.count, at_ms, event))
 
     def shown(self, topic: str | None = None, after: int = 0) -> list[Json]:
         """Return the events as JSON, newest first.
@@ -170,6 +170,6 @@ class Timeline:
             if number > after and (topic is None or not each.subjects or topic in each.subjects)
         ]
         return [
-            {"id": number, "at": at_ms, "tone": h.tone, "text": h.told(topic), "why": h.why}
-            for number, at_ms, h in chosen[:_HAPPENINGS_SHOWN]
+            {"id": number, "at": at_ms, "tone": h.tone, "text": h.text_for(topic), "why": h.why}
+            for number, at_ms, h in chosen[:_EVENTS_SHOWN]
         ]

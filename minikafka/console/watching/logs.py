@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from minikafka.console.asking import Json, long
-from minikafka.console.watching.readings import Question
+from minikafka.console.arguments import Json, long
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
-from minikafka.console.watching.visit import Visit
 from minikafka.operations import Survey, log_dirs, topic_sizes
 from minikafka_client import LogMark, PartitionInfo, TopicPartition
 
@@ -33,74 +33,88 @@ class Sizes(NamedTuple):
 
 
 def _shares(
-    topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+    topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[int, list[TopicPartition]]:
     """Return the partitions to query on each live broker.
 
     Every replica is queried for its log end offset. For other offsets, only the leader is queried.
     """
     shares: dict[int, list[TopicPartition]] = {}
-    for place in places:
-        partition = topology.partitions[place]
+    for topic_partition in topic_partitions:
+        partition = topology.partitions[topic_partition]
         for broker in partition.replicas if mark is LogMark.LOG_END else (partition.leader,):
-            shares.setdefault(broker, []).append(place)
+            shares.setdefault(broker, []).append(topic_partition)
     return {broker: own for broker, own in shares.items() if broker in topology.live}
 
 
-async def leaders_marks(
-    survey: Survey, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+async def leader_offsets(
+    survey: Survey, topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[TopicPartition, int]:
     """Return an offset such as the high watermark for each partition whose leader responds in time.
 
     `mark` must not be `LOG_END`.
     """
-    shares, ask = _shares(topology, places, mark), survey.admin.list_replica_offsets
+    shares, ask = _shares(topology, topic_partitions, mark), survey.admin.list_replica_offsets
     answers = await survey.each_broker(shares, lambda n, ms: ask(n, shares[n], mark, timeout_ms=ms))
-    return {place: offset for told in answers.values() for place, offset in told.items()}
+    return {
+        topic_partition: offset
+        for offsets in answers.values()
+        for topic_partition, offset in offsets.items()
+    }
 
 
-async def marks_at_once(
-    visit: Visit, topology: Topology, places: Sequence[TopicPartition], mark: LogMark
+async def replica_offsets(
+    session: Session, topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[tuple[int, TopicPartition], int]:
     """Return the requested offset by (broker id, partition), omitting brokers that respond
     slowly.
     """
     shares, ask = (
-        _shares(topology, places, mark),
-        (await visit.admin("offsets")).list_replica_offsets,
+        _shares(topology, topic_partitions, mark),
+        (await session.admin("offsets")).list_replica_offsets,
     )
-    answers = await visit.calls.each(
+    answers = await session.calls.each(
         shares, lambda n: ask(n, shares[n], mark, timeout_ms=_TIMEOUT_MS)
     )
-    return {(broker, p): offset for broker, told in answers.items() for p, offset in told.items()}
+    return {
+        (broker, p): offset for broker, offsets in answers.items() for p, offset in offsets.items()
+    }
 
 
-def roll_call_question(visit: Visit) -> Question[object]:
+def liveness_query(session: Session) -> Query[object]:
     """Return the cached query that detects brokers that are unresponsive but not fenced."""
 
     async def ask() -> object:
-        topology, describe = await visit.topology(), (await visit.admin("offsets")).describe_cluster
-        return await visit.calls.each(
+        topology, describe = (
+            await session.topology(),
+            (await session.admin("offsets")).describe_cluster,
+        )
+        return await session.calls.each(
             topology.live, lambda n: describe(node_id=n, timeout_ms=_TIMEOUT_MS)
         )
 
-    return Question("roll call", ask, lambda _: 1, outlives_changes=True)
+    return Query("liveness", ask, lambda _: 1, outlives_changes=True)
 
 
 async def describe_partitions(
-    visit: Visit, topology: Topology, places: Sequence[TopicPartition], sizes: Sizes | None
+    session: Session,
+    topology: Topology,
+    topic_partitions: Sequence[TopicPartition],
+    sizes: Sizes | None,
 ) -> list[Json]:
     """Return the leader, replicas and offsets of each partition as JSON for the web page."""
     # Offsets grow between requests. Read the last stable offset after the high watermark, so that
     # it does not appear to lag. Read the log end offsets last, so that they do not appear too low.
     order = (LogMark.LOG_START, LogMark.HIGH_WATERMARK, LogMark.LAST_STABLE, LogMark.LOG_END)
-    starts, highs, stables, ends = [await marks_at_once(visit, topology, places, m) for m in order]
+    starts, highs, stables, ends = [
+        await replica_offsets(session, topology, topic_partitions, m) for m in order
+    ]
 
-    def describe(place: TopicPartition, partition: PartitionInfo) -> Json:
-        leading = partition.leader, place
+    def describe(topic_partition: TopicPartition, partition: PartitionInfo) -> Json:
+        leading = partition.leader, topic_partition
         high, stable = highs.get(leading), stables.get(leading)
         return {
-            "number": place.partition,
+            "number": topic_partition.partition,
             "leader": partition.leader,
             "epoch": partition.leader_epoch,
             "logStart": long(starts.get(leading)),
@@ -110,43 +124,48 @@ async def describe_partitions(
                 {
                     "broker": broker,
                     "inSync": broker in partition.isr,
-                    "logEnd": long(ends.get((broker, place))),
-                    "bytes": sizes and long(sizes.of_replicas.get((broker, place))),
+                    "logEnd": long(ends.get((broker, topic_partition))),
+                    "bytes": sizes and long(sizes.of_replicas.get((broker, topic_partition))),
                 }
                 for broker in partition.replicas
             ],
         }
 
-    return [describe(place, topology.partitions[place]) for place in places]
+    return [
+        describe(topic_partition, topology.partitions[topic_partition])
+        for topic_partition in topic_partitions
+    ]
 
 
-def sizes_question(visit: Visit) -> Question[Sizes]:
+def sizes_query(session: Session) -> Query[Sizes]:
     """Return the cached query for all log sizes. Each run adds a point to the cluster's rate
     charts.
     """
 
     async def ask() -> Sizes:
-        topology, survey = await visit.topology(), await visit.survey("sizes")
+        topology, survey = await session.topology(), await session.survey("sizes")
         every_s = max(2, topology.replica_counts.total() / _REPLICAS_A_SECOND)
-        ends = await leaders_marks(survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK)
-        visit.history.records.add(visit.now_ms(), ends, every_s)
+        ends = await leader_offsets(
+            survey, topology, [*topology.partitions], LogMark.HIGH_WATERMARK
+        )
+        session.history.records.add(session.now_ms(), ends, every_s)
         directories = await log_dirs(survey)
         replicas = {
-            (broker, place): replica.size_bytes
+            (broker, topic_partition): replica.size_bytes
             for broker, own in directories.items()
             for directory in own
-            for place, replica in directory.replicas.items()
+            for topic_partition, replica in directory.replicas.items()
         }
         if directories:  # If no broker reported sizes, the rate is unknown rather than zero.
-            visit.history.bytes.add(visit.now_ms(), replicas, every_s)
+            session.history.bytes.add(session.now_ms(), replicas, every_s)
         brokers = Counter(dict.fromkeys(directories, 0))
         for (broker, _), size_bytes in replicas.items():
             brokers[broker] += size_bytes
         topics = {each.topic: each.size_bytes for each in topic_sizes(directories)}
         return Sizes(replicas, topics, brokers, every_s)
 
-    def good_for_s(sizes: Sizes) -> float:
+    def ttl_s(sizes: Sizes) -> float:
         # Poll again soon, because a rate needs two samples.
-        return sizes.every_s if visit.history.records.series.points else 2
+        return sizes.every_s if session.history.records.series.points else 2
 
-    return Question("sizes", ask, good_for_s, outlives_changes=True)
+    return Query("sizes", ask, ttl_s, outlives_changes=True)

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from minikafka.console.watching.history import Happening, Series, Timeline, some_of
+from minikafka.console.watching.history import Series, Timeline, TimelineEvent, some_of
 from minikafka.operations.topics import partition_name
 from minikafka_client import GroupDescription, MemberDescription
 
@@ -21,7 +21,7 @@ _STATES: Final = {
 }
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
 """In these states, the coordinator of a classic group does not report the members' assignments."""
-_MEMBERS_TOLD: Final = 20
+_MEMBERS_SHOWN: Final = 20
 _ID_CHARACTERS: Final = 6
 
 
@@ -34,25 +34,25 @@ class GroupHistory:
         self._last: GroupDescription | None = None
         self._owned: dict[str, list[str]] = {}
 
-    def look(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
+    def poll(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
         """Add timeline events for the changes since the group was last observed."""
         owned = self._owned
         if group.state not in _WITHOUT_ASSIGNMENTS:
             owned = {m.member_id: list(map(partition_name, m.assignment)) for m in group.members}
         steps = [] if self._last is None else list(self._steps(self._last, group, owned))
-        self.timeline.look(at_ms, steps, every_s)
+        self.timeline.poll(at_ms, steps, every_s)
         self._last, self._owned = group, owned
 
     def _steps(
         self, old: GroupDescription, new: GroupDescription, owned: dict[str, list[str]]
-    ) -> Iterator[Happening]:
+    ) -> Iterator[TimelineEvent]:
         before, now = member_names(old.members), member_names(new.members)
         if left := [name for member, name in before.items() if member not in now]:
             why = "The member left the group, or its session timed out."
-            yield Happening("warn", f"Left: {some_of(left)}.", why)
+            yield TimelineEvent("warn", f"Left: {some_of(left)}.", why)
         if joined := [name for member, name in now.items() if member not in before]:
-            yield Happening("info", f"Joined: {some_of(joined)}.")
-        state = Happening("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
+            yield TimelineEvent("info", f"Joined: {some_of(joined)}.")
+        state = TimelineEvent("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
         if new.state not in (old.state, "Stable"):
             yield state
         for verb, has, had in (
@@ -60,8 +60,12 @@ class GroupHistory:
             ("was assigned", owned, self._owned),
         ):
             moves = {m: sorted({*has.get(m, ())} - {*had.get(m, ())}) for m in now}
-            told = [f"{now[m]} {verb} {some_of(places)}." for m, places in moves.items() if places]
-            yield from (Happening("info", text) for text in told[:_MEMBERS_TOLD])
+            texts = [
+                f"{now[m]} {verb} {some_of(topic_partitions)}."
+                for m, topic_partitions in moves.items()
+                if topic_partitions
+            ]
+            yield from (TimelineEvent("info", text) for text in texts[:_MEMBERS_SHOWN])
         if new.state == "Stable" != old.state:
             yield state._replace(tone="good")
 

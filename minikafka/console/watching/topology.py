@@ -8,7 +8,7 @@ from functools import cached_property
 from http import HTTPStatus
 from typing import Final
 
-from minikafka.console.asking import Refusal
+from minikafka.console.arguments import RequestError
 from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.operations import Broker, Survey, list_brokers
 from minikafka.operations.cluster import describe_brokers
@@ -28,12 +28,12 @@ _METADATA_TIMEOUT_MS: Final = 5000
 
 @dataclass(frozen=True)
 class Topology:
-    """The cluster's metadata as reported by the broker `witness`.
+    """The cluster's metadata as reported by the broker `source_broker`.
 
     If the quorum could not be described, `quorum` is None and `quorum_error` holds the reason.
     """
 
-    witness: int
+    source_broker: int
     cluster_id: str
     brokers: list[Broker]
     quorum: QuorumDescription | None
@@ -64,9 +64,9 @@ class Topology:
         return Counter(each.leader for each in self.partitions.values())
 
     def topic(self, name: str) -> TopicDescription:
-        """Return the description of a topic. Raises Refusal if the topic does not exist."""
+        """Return the description of a topic. Raises RequestError if the topic does not exist."""
         if name not in self.topics:
-            raise Refusal(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
+            raise RequestError(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
         return self.topics[name]
 
 
@@ -84,13 +84,13 @@ async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None)
     if last is None:
         known = [each.node_id for each in await list_brokers(Survey(admin)) if not each.is_fenced]
     else:
-        known = [last.witness, *(each for each in last.live if each != last.witness)]
+        known = [last.source_broker, *(each for each in last.live if each != last.source_broker)]
     quorum = quorum_error = None
     try:
-        witness, quorum = await calls.first(
+        source_broker, quorum = await calls.first(
             known, lambda node: admin.describe_quorum(node_id=node, timeout_ms=_QUORUM_TIMEOUT_MS)
         )
-        known = [witness]
+        known = [source_broker]
     except ClientError as error:
         quorum_error = error
 
@@ -99,5 +99,5 @@ async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None)
         topics = await admin.describe_topics_at(node, timeout_ms=_METADATA_TIMEOUT_MS)
         return cluster_id, brokers, topics
 
-    witness, (cluster_id, brokers, topics) = await calls.first(known, ask)
-    return Topology(witness, cluster_id, brokers, quorum, quorum_error, topics)
+    source_broker, (cluster_id, brokers, topics) = await calls.first(known, ask)
+    return Topology(source_broker, cluster_id, brokers, quorum, quorum_error, topics)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import Any, Final, Literal
 
-from minikafka.console.watching.visit import Visit
+from minikafka.console.watching.session import Session
 from minikafka_client import BrokerError, ClientError, Consumer, ErrorCode, Producer
 
 Acks = Literal["all", 1]
@@ -19,7 +19,7 @@ _QUICK: Final[dict[str, Any]] = {"retry_backoff_max_ms": 200, "close_timeout_ms"
 
 
 @dataclass
-class Letter:
+class TrackedRecord:
     """A named record whose progress a scene displays.
 
     `state` is "waiting", "acknowledged", "refused" or "lost".
@@ -45,11 +45,11 @@ class Load:
 class Clients:
     """Creates the clients for a scene's topic and manages them and their tasks until `close`."""
 
-    def __init__(self, visit: Visit, topic: str) -> None:
-        self.letters: dict[str, Letter] = {}
+    def __init__(self, session: Session, topic: str) -> None:
+        self.tracked_records: dict[str, TrackedRecord] = {}
         self.load: Load | None = None
         self.has_reader = False
-        self._visit = visit
+        self._session = session
         self._topic = topic
         self._open = AsyncExitStack()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -57,8 +57,8 @@ class Clients:
 
     async def producer(self, acks: Acks, **more: Any) -> Producer:
         """Create and connect a producer."""
-        options = self._visit.connection(f"acks-{acks}") | _QUICK | more
-        made: Producer = Producer(self._visit.options.bootstrap, acks=acks, **options)
+        options = self._session.connection(f"acks-{acks}") | _QUICK | more
+        made: Producer = Producer(self._session.options.bootstrap, acks=acks, **options)
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
@@ -69,35 +69,37 @@ class Clients:
         if group is not None:
             group = f"{self._topic}-{group}"
             self._groups += [] if group in self._groups else [group]
-        options = self._visit.connection(name) | _QUICK | more
+        options = self._session.connection(name) | _QUICK | more
         made: Consumer = Consumer(
-            self._visit.options.bootstrap, self._topic, group=group, start="earliest", **options
+            self._session.options.bootstrap, self._topic, group=group, start="earliest", **options
         )
         return await self._open.enter_async_context(made)
 
-    def send(self, producer: Producer, acks: Acks, *names: str) -> list[Letter]:
+    def send(self, producer: Producer, acks: Acks, *names: str) -> list[TrackedRecord]:
         """Send one tracked record for each name, without waiting for acknowledgements."""
 
-        async def deliver(letter: Letter) -> None:
+        async def deliver(tracked: TrackedRecord) -> None:
             try:
-                sent = await producer.send(self._topic, letter.name.encode(), partition=0)
-                letter.state, letter.offset = "acknowledged", sent.offset
+                sent = await producer.send(self._topic, tracked.name.encode(), partition=0)
+                tracked.state, tracked.offset = "acknowledged", sent.offset
             except ClientError:
-                letter.state = "refused"
+                tracked.state = "refused"
 
         for name in names:
-            self.letters[name] = Letter(name, acks)
-            self._spawn(deliver(self.letters[name]))
-        return [self.letters[name] for name in names]
+            self.tracked_records[name] = TrackedRecord(name, acks)
+            self._spawn(deliver(self.tracked_records[name]))
+        return [self.tracked_records[name] for name in names]
 
-    async def read_letters(self) -> None:
+    async def start_reader(self) -> None:
         """Start a consumer that marks each tracked record as read when it receives it."""
         consumer, self.has_reader = await self.consumer("reader"), True
 
         async def read() -> None:
             async for record in consumer:
-                if letter := self.letters.get((record.value or b"").decode(errors="replace")):
-                    letter.is_read = True
+                if tracked := self.tracked_records.get(
+                    (record.value or b"").decode(errors="replace")
+                ):
+                    tracked.is_read = True
 
         self._spawn(read())
 
@@ -149,7 +151,7 @@ class Clients:
     async def close(self) -> None:
         """Close the clients and delete their groups. Raises ClientError if a deletion fails."""
         await self._open.aclose()
-        admin = await self._visit.admin()
+        admin = await self._session.admin()
         for group in self._groups:
             try:
                 await admin.delete_group(group)
@@ -158,6 +160,6 @@ class Clients:
                     raise
 
     def _spawn(self, work: Coroutine[None, None, None]) -> None:
-        task = self._visit.scope.spawn(work, "client of a scene")
+        task = self._session.scope.spawn(work, "client of a scene")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable
 from typing import Final, NamedTuple
 
-from minikafka.console.asking import Json
+from minikafka.console.arguments import Json
 from minikafka.console.what_if.stage import Stage
 
-_WORDS_OF_THE_PICTURE: Final = "log end, high watermark, acks=all, leader epoch, fenced, voter"
+_DIAGRAM_TERMS: Final = "log end, high watermark, acks=all, leader epoch, fenced, voter"
 
 
 class Step(NamedTuple):
@@ -42,7 +42,7 @@ class Scene(NamedTuple):
     answer: str
     play: Callable[[Stage], Steps]
     brokers: int = 3
-    prologue: str = _WORDS_OF_THE_PICTURE
+    prologue: str = _DIAGRAM_TERMS
 
 
 def listed(items: list[int] | list[str]) -> str:

@@ -8,45 +8,45 @@ from dataclasses import asdict
 from itertools import count
 from typing import Final
 
-from minikafka.console.asking import Json, Refusal, long
+from minikafka.console.arguments import Json, RequestError, long
 from minikafka.console.reading.entries import entries_of
 from minikafka.console.views.cluster import describe_brokers
-from minikafka.console.watching.history import Happening
-from minikafka.console.watching.logs import describe_partitions, marks_at_once
+from minikafka.console.watching.history import TimelineEvent
+from minikafka.console.watching.logs import describe_partitions, replica_offsets
+from minikafka.console.watching.session import Session
 from minikafka.console.watching.topology import Topology
-from minikafka.console.watching.visit import Visit
 from minikafka.console.what_if.clients import Clients
-from minikafka.console.what_if.damage import HARMS, Damage
+from minikafka.console.what_if.faults import FAULT_KINDS, FaultInjector
 from minikafka.testing.cluster import Cluster
 from minikafka_client import ClientError, LogMark, NewTopic, PartitionInfo, TopicPartition
 
-_LOOK_EVERY_S: Final = 0.1
-_PATIENCE_S: Final = 60.0
+_POLL_INTERVAL_S: Final = 0.1
+_WAIT_S: Final = 60.0
 
 
 class Stage:
     """Manages the topic, clients and faults that a scene creates, and removes them in `close`.
 
     `controller` is the active controller at the start of the scene, and `others` lists the
-    remaining nodes, voters first. Methods raise ClientError or ClusterError on failure, and Refusal
-    if a wait times out.
+    remaining nodes, voters first. Methods raise ClientError or ClusterError on failure, and
+    RequestError if a wait times out.
     """
 
-    def __init__(self, visit: Visit, cluster: Cluster, found: Topology) -> None:
+    def __init__(self, session: Session, cluster: Cluster, found: Topology) -> None:
         if found.quorum is None or len(found.live) < len(cluster.addresses):
-            raise Refusal("All brokers must be running before a scene can start.")
+            raise RequestError("All brokers must be running before a scene can start.")
         names = (f"what-if-{number}" if number > 1 else "what-if" for number in count(1))
         self.topic = next(name for name in names if name not in found.topics)
         self.nodes = sorted(cluster.addresses)
         self.controller = found.quorum.leader_id
         self.voters = sorted(voter.replica_id for voter in found.quorum.voters)
         self.others = [node for node in self.nodes if node != self.controller]
-        self.clients = Clients(visit, self.topic)
-        self.damage = Damage(cluster, visit.scope)
+        self.clients = Clients(session, self.topic)
+        self.faults = FaultInjector(cluster, session.scope)
         self.handovers: list[Json] = []
         self.seen = found
         """The topology from the most recent poll during a wait."""
-        self._visit = visit
+        self._session = session
         self._found = found
         self._has_topic = False
         self._min_in_sync: int | None = None
@@ -60,7 +60,7 @@ class Stage:
         self._min_in_sync, self._has_topic = min_in_sync, True
         configs = {"min.insync.replicas": min_in_sync, "unclean.leader.election.enable": False}
         topic = NewTopic(self.topic, configs=configs, assignments=dict(enumerate(replicas)))
-        await (await self._visit.admin()).create_topic(topic)
+        await (await self._session.admin()).create_topic(topic)
         await self.until("the topic exists", lambda: self.topic in self.seen.topics)
 
     async def spread_topic(self, partition_count: int) -> None:
@@ -72,27 +72,27 @@ class Stage:
         replicas = [ring[first : first + copies] for first in range(partition_count)]
         await self.create_topic(replicas, max(1, copies - 1))
 
-    async def harm(self, node: int, how: str) -> None:
-        """Inject the fault `how`, a key of `HARMS`, into a node and add an event to the
+    async def inject_fault(self, node: int, how: str) -> None:
+        """Inject the fault `how`, a key of `FAULT_KINDS`, into a node and add an event to the
         timeline.
         """
-        label, why = HARMS[how]
-        self.note(Happening("bad", f"Broker {node} is {label}.", why))
-        await self.damage.harm(node, how)
+        label, why = FAULT_KINDS[how]
+        self.note(TimelineEvent("bad", f"Broker {node} is {label}.", why))
+        await self.faults.inject_fault(node, how)
 
-    async def bring_back(self, node: int) -> None:
+    async def restore(self, node: int) -> None:
         """Remove a node's fault and add an event to the timeline."""
-        self.note(Happening("good", f"Broker {node} is being restored."))
-        await self.damage.heal(node)
+        self.note(TimelineEvent("good", f"Broker {node} is being restored."))
+        await self.faults.heal(node)
 
     async def elect(self, *, unclean: bool = False) -> None:
         """Run a preferred leader election for the scene's topic, or an unclean election if
         requested.
         """
-        admin = await self._visit.admin()
-        await admin.elect_leaders(self._places(self.seen), unclean=unclean)
+        admin = await self._session.admin()
+        await admin.elect_leaders(self._partitions_of(self.seen), unclean=unclean)
 
-    async def until(self, what: str, has_come: Callable[[], object]) -> None:
+    async def until(self, what: str, condition: Callable[[], object]) -> None:
         """Poll the cluster until a condition is true.
 
         `what` describes the condition and completes the message "The scene timed out waiting
@@ -100,19 +100,21 @@ class Stage:
         """
 
         async def check() -> bool:
-            self.seen = await self._visit.look()
-            return bool(has_come())
+            self.seen = await self._session.poll()
+            return bool(condition())
 
         await _wait(what, check)
 
     async def until_log_end(self, offset: int, *nodes: int) -> None:
         """Wait until the given replicas of partition 0 have the given log end offset."""
-        place = TopicPartition(self.topic, 0)
+        topic_partition = TopicPartition(self.topic, 0)
 
         async def check() -> bool:
-            self.seen = await self._visit.look()
-            ends = await marks_at_once(self._visit, self.seen, [place], LogMark.LOG_END)
-            return all(ends.get((node, place)) == offset for node in nodes)
+            self.seen = await self._session.poll()
+            ends = await replica_offsets(
+                self._session, self.seen, [topic_partition], LogMark.LOG_END
+            )
+            return all(ends.get((node, topic_partition)) == offset for node in nodes)
 
         await _wait(f"the log end offset is {offset}", check)
 
@@ -120,26 +122,32 @@ class Stage:
         """Mark the acknowledged records that are missing from partition 0 as lost, and return their
         names.
         """
-        place, admin = TopicPartition(self.topic, 0), await self._visit.admin("records")
-        batches = await admin.read_batches(place, 0)
-        stored = {each.record.value for batch in batches for each in entries_of(place, batch)}
-        letters = self.clients.letters.values()
-        lost = [s for s in letters if s.state == "acknowledged" and s.name.encode() not in stored]
-        for letter in lost:
-            letter.state = "lost"
-        return [letter.name for letter in lost]
+        topic_partition, admin = TopicPartition(self.topic, 0), await self._session.admin("records")
+        batches = await admin.read_batches(topic_partition, 0)
+        stored = {
+            each.record.value for batch in batches for each in entries_of(topic_partition, batch)
+        }
+        tracked_records = self.clients.tracked_records.values()
+        lost = [
+            s
+            for s in tracked_records
+            if s.state == "acknowledged" and s.name.encode() not in stored
+        ]
+        for tracked in lost:
+            tracked.state = "lost"
+        return [tracked.name for tracked in lost]
 
     async def picture(self) -> Json:
         """Return the current state of the scene as JSON for the diagram."""
-        visit, load = self._visit, self.clients.load
-        visit.readings.peek(visit.topology_question)
+        session, load = self._session, self.clients.load
+        session.cache.peek(session.topology_query)
         # Do not wait for a fresh topology, because all nodes may be down.
-        topology = visit.history.topology or self.seen
-        places = [] if self.handovers else self._places(topology)
+        topology = session.history.topology or self.seen
+        topic_partitions = [] if self.handovers else self._partitions_of(topology)
         return {
-            "brokers": describe_brokers(visit, topology),
-            "faults": dict(self.damage.labels),
-            "partitions": await describe_partitions(visit, topology, places, None),
+            "brokers": describe_brokers(session, topology),
+            "faults": dict(self.faults.labels),
+            "partitions": await describe_partitions(session, topology, topic_partitions, None),
             "minInSync": self._min_in_sync,
             "letters": [
                 {
@@ -149,7 +157,7 @@ class Stage:
                     "offset": long(each.offset),
                     "isRead": each.is_read,
                 }
-                for each in self.clients.letters.values()
+                for each in self.clients.tracked_records.values()
             ],
             "load": load and asdict(load),
             "hasReader": self.clients.has_reader,
@@ -171,16 +179,16 @@ class Stage:
         await _wait("every replica responds", check)
         return taken
 
-    def note(self, happening: Happening) -> None:
+    def note(self, event: TimelineEvent) -> None:
         """Add an event to the timeline that cannot be derived from the cluster's metadata."""
-        self._visit.history.timeline.add(self._visit.now_ms(), happening)
+        self._session.history.timeline.add(self._session.now_ms(), event)
 
     async def close(self) -> None:
         """Remove the scene's faults, groups and topic, and restore the preferred leaders."""
         await self.clients.stop()
-        admin = await self._visit.admin()
+        admin = await self._session.admin()
         try:
-            await self.damage.heal_all()
+            await self.faults.heal_all()
         finally:
             try:
                 await self.clients.close()
@@ -189,27 +197,27 @@ class Stage:
                     await admin.delete_topic(self.topic, if_exists=True)
         before = self._found.partitions
         moved = [
-            place
-            for place, now in (await self._visit.look()).partitions.items()
+            topic_partition
+            for topic_partition, now in (await self._session.poll()).partitions.items()
             if now.leader != now.replicas[0]
-            and (place not in before or before[place].leader == now.replicas[0])
+            and (topic_partition not in before or before[topic_partition].leader == now.replicas[0])
         ]
         if moved:
             await admin.elect_leaders(moved)
 
-    def _places(self, topology: Topology) -> list[TopicPartition]:
+    def _partitions_of(self, topology: Topology) -> list[TopicPartition]:
         topic = topology.topics.get(self.topic)
         return [TopicPartition(self.topic, number) for number in topic.partitions] if topic else []
 
 
 async def _wait(what: str, check: Callable[[], Awaitable[bool]]) -> None:
     now_s = asyncio.get_running_loop().time
-    until_s, reason = now_s() + _PATIENCE_S, ""
+    until_s, reason = now_s() + _WAIT_S, ""
     while now_s() < until_s:
         try:
             if await check():
                 return
         except ClientError as error:  # The request may have gone to the node with the fault.
             reason = f" ({error})"
-        await asyncio.sleep(_LOOK_EVERY_S)
-    raise Refusal(f"The scene timed out waiting until {what}{reason}.")
+        await asyncio.sleep(_POLL_INTERVAL_S)
+    raise RequestError(f"The scene timed out waiting until {what}{reason}.")

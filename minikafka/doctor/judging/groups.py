@@ -30,7 +30,7 @@ interval.
 """
 _LONG_TRANSACTION_MS: Final = 60_000
 """The default of transaction.timeout.ms."""
-_LOOKS_AT_EMPTY: Final = 5
+_SAMPLES_OF_EMPTY_GROUP: Final = 5
 _MARKER: Final = 1
 """The lag to tolerate, because a trailing transaction marker counts as lag but is never committed.
 """
@@ -43,33 +43,33 @@ _TOO_SLOW: Final = (
 )
 
 
-def is_worth_watching(looks: Sequence[GroupLag]) -> bool:
+def is_worth_watching(samples: Sequence[GroupLag]) -> bool:
     """Return whether the samples of a group do not yet show that the group is healthy."""
-    last = looks[-1]
-    if last.group.state in (*_REBALANCING, _NOT_READY) or standing(looks):
+    last = samples[-1]
+    if last.group.state in (*_REBALANCING, _NOT_READY) or stalled_partitions(samples):
         return True
     if last.partitions and not _is_behind(last):
         return False
     # When a slow member is removed from its group, the group is briefly empty.
-    is_unproven = not last.group.members and len(looks) < _LOOKS_AT_EMPTY
-    return is_unproven or any(before - after for before, after in pairwise(_members(looks)))
+    is_unproven = not last.group.members and len(samples) < _SAMPLES_OF_EMPTY_GROUP
+    return is_unproven or any(before - after for before, after in pairwise(_members(samples)))
 
 
-def standing(looks: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgress]:
+def stalled_partitions(samples: Sequence[GroupLag]) -> dict[TopicPartition, PartitionProgress]:
     """Return the latest state of each assigned partition that has a backlog and made no
     progress.
     """
     histories: dict[TopicPartition, list[PartitionProgress]] = {}
     owned = set()
-    for look in looks:
-        for each in look.partitions:
-            histories.setdefault(each.place, []).append(each)
+    for sample in samples:
+        for each in sample.partitions:
+            histories.setdefault(each.topic_partition, []).append(each)
             if each.member_id is not None:
-                owned.add(each.place)
+                owned.add(each.topic_partition)
     return {
-        place: history[-1]
-        for place, history in histories.items()
-        if place in owned
+        topic_partition: history[-1]
+        for topic_partition, history in histories.items()
+        if topic_partition in owned
         and _backlog(history[-1]) > _MARKER
         and not any(_has_progressed(*pair) for pair in pairwise(history))
     }
@@ -80,8 +80,8 @@ def _backlog(progress: PartitionProgress) -> int:
     return (progress.end_offset if progress.lag is None else progress.lag) or 0
 
 
-def _is_behind(look: GroupLag) -> bool:
-    return any(_backlog(each) > _MARKER for each in look.partitions)
+def _is_behind(sample: GroupLag) -> bool:
+    return any(_backlog(each) > _MARKER for each in sample.partitions)
 
 
 def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool:
@@ -102,22 +102,22 @@ def judge_activity(activity: Activity) -> Iterator[Finding]:
     for transactions in by_id.values():
         groups = [
             group_id
-            for group_id, looks in activity.looks.items()
-            if any(_stands_at(each, looks) for each in transactions)
+            for group_id, samples in activity.samples.items()
+            if any(_is_blocked_by(each, samples) for each in transactions)
         ]
         held.update(groups)
         yield _open_transaction(activity, transactions, groups)
-    for group_id, looks in activity.looks.items():
+    for group_id, samples in activity.samples.items():
         if group_id not in held:
-            yield from _judge_group(activity, group_id, looks)
+            yield from _judge_group(activity, group_id, samples)
     yield from _without_members(activity)
 
 
-def _stands_at(transaction: OpenTransaction, looks: Sequence[GroupLag]) -> bool:
+def _is_blocked_by(transaction: OpenTransaction, samples: Sequence[GroupLag]) -> bool:
     return any(
         each.offset is None or 0 <= transaction.first_offset - each.offset <= _MARKER
-        for each in looks[-1].partitions
-        if each.place == transaction.place and each.member_id is not None
+        for each in samples[-1].partitions
+        if each.topic_partition == transaction.topic_partition and each.member_id is not None
     )
 
 
@@ -125,11 +125,13 @@ def _open_transaction(
     activity: Activity, transactions: Sequence[OpenTransaction], groups: Sequence[str]
 ) -> Finding:
     first = transactions[0]
-    names = partition_names(each.place for each in transactions)
+    names = partition_names(each.topic_partition for each in transactions)
     readers = "consumers with read_committed" + (f" ({named('group', groups)})" if groups else "")
     holds = f"blocks {readers} in {named('partition', names)}"
     if first.is_hanging:
-        abort = command("transactions", "abort", *first.place, "--start-offset", first.first_offset)
+        abort = command(
+            "transactions", "abort", *first.topic_partition, "--start-offset", first.first_offset
+        )
         problem = f"An open transaction that is unknown to every coordinator {holds} indefinitely."
         return Finding(
             "hanging-transaction", problem, f"Abort the transaction with {abort}.", names
@@ -150,9 +152,11 @@ def _open_transaction(
     )
 
 
-def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -> Iterator[Finding]:
-    states = {look.group.state for look in looks}
-    stuck = standing(looks)
+def _judge_group(
+    activity: Activity, group_id: str, samples: Sequence[GroupLag]
+) -> Iterator[Finding]:
+    states = {sample.group.state for sample in samples}
+    stuck = stalled_partitions(samples)
     watched, is_brief = duration(activity.watched_ms), activity.watched_ms < CONCLUSIVE_MS
     describe = command("groups", "describe", group_id)
     if states == {_NOT_READY}:
@@ -165,7 +169,7 @@ def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -
             (group_id,),
             is_note=is_brief,
         )
-    elif states.issubset(_REBALANCING) or _keeps_losing_members(looks, is_stuck=bool(stuck)):
+    elif states.issubset(_REBALANCING) or _keeps_losing_members(samples, is_stuck=bool(stuck)):
         yield Finding(
             "rebalancing",
             f"Group {group_id} keeps rebalancing and did not stabilize during {watched} of "
@@ -175,41 +179,42 @@ def _judge_group(activity: Activity, group_id: str, looks: Sequence[GroupLag]) -
             (group_id,),
             is_note=is_brief,
         )
-    elif stuck and looks[-1].group.members:
-        yield _standstill(activity, looks[-1], stuck)
+    elif stuck and samples[-1].group.members:
+        yield _stalled_group(activity, samples[-1], stuck)
 
 
-def _members(looks: Sequence[GroupLag]) -> list[set[str]]:
-    return [{each.member_id for each in look.group.members} for look in looks]
+def _members(samples: Sequence[GroupLag]) -> list[set[str]]:
+    return [{each.member_id for each in sample.group.members} for sample in samples]
 
 
-def _keeps_losing_members(looks: Sequence[GroupLag], *, is_stuck: bool) -> bool:
+def _keeps_losing_members(samples: Sequence[GroupLag], *, is_stuck: bool) -> bool:
     """Return whether members repeatedly leave and rejoin a group that is lagging.
 
     A single rejoin may be a normal restart, so it counts only if the group is also stuck.
     """
     returns, has_lost = 0, False
-    for before, after in pairwise(_members(looks)):
+    for before, after in pairwise(_members(samples)):
         has_lost |= bool(before - after)
         if has_lost and after - before:
             returns, has_lost = returns + 1, False
-    return returns > 0 if is_stuck else returns > 1 and _is_behind(looks[-1])
+    return returns > 0 if is_stuck else returns > 1 and _is_behind(samples[-1])
 
 
-def _standstill(
-    activity: Activity, look: GroupLag, stuck: dict[TopicPartition, PartitionProgress]
+def _stalled_group(
+    activity: Activity, sample: GroupLag, stuck: dict[TopicPartition, PartitionProgress]
 ) -> Finding:
-    group_id = look.group.group_id
+    group_id = sample.group.group_id
     # A group that has never committed may store its offsets outside Kafka.
     is_overdue = any(
-        each.offset is not None and each.offset + _MARKER < activity.overdue_below.get(place, 0)
-        for place, each in stuck.items()
+        each.offset is not None
+        and each.offset + _MARKER < activity.overdue_below.get(topic_partition, 0)
+        for topic_partition, each in stuck.items()
     )
     backlog = counted(sum(map(_backlog, stuck.values())), "record")
     where = f"{named('partition', partition_names(stuck))} during {duration(activity.watched_ms)}"
     describe = command("groups", "describe", group_id)
     is_note = not is_overdue or activity.watched_ms < CONCLUSIVE_MS
-    if look.group_type == "share":
+    if sample.group_type == "share":
         return Finding(
             "queue-stands",
             f"The share group {group_id} has members and a backlog of {backlog}, but made no "
@@ -233,8 +238,8 @@ def _standstill(
 def _without_members(activity: Activity) -> Iterator[Finding]:
     idle = [
         group_id
-        for group_id, (*_, look) in activity.looks.items()
-        if not look.group.members and _is_behind(look)
+        for group_id, (*_, sample) in activity.samples.items()
+        if not sample.group.members and _is_behind(sample)
     ]
     if idle:
         yield Finding(

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.retention import is_nearly_full
-from minikafka.doctor.judging.way import obstacle_text
 from minikafka.doctor.judging.wording import named, size, some
-from minikafka.doctor.observations import Directory, Host, Obstacle, Visit
+from minikafka.doctor.observations import Directory, Host, Obstacle, Probe
 from minikafka.wording import counted
 
 if TYPE_CHECKING:
@@ -48,9 +48,9 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
     yield from _open_files(host)
 
 
-def judge_closed_port(host: Host, visit: Visit) -> Finding:
+def judge_closed_port(host: Host, probe: Probe) -> Finding:
     """Return the finding for a node whose listener accepts no connections for no known reason."""
-    problem, at = f"at {visit.address} {obstacle_text(visit)}.", (str(visit.address),)
+    problem, at = f"at {probe.address} {obstacle_text(probe)}.", (str(probe.address),)
     if host.process is not None:
         remedy = (
             "The node is still starting or is waiting for a majority of the voters. Check its "
@@ -65,14 +65,14 @@ def judge_closed_port(host: Host, visit: Visit) -> Finding:
     return Finding("not-running", f"The node is not running: {problem}", remedy, at)
 
 
-def judge_own_port(host: Host, visit: Visit) -> Iterator[Finding]:
+def judge_own_port(host: Host, probe: Probe) -> Iterator[Finding]:
     """Yield a finding if another program is using the port of one of the node's listeners."""
-    if host.process is None and visit.obstacle in (Obstacle.WEB_SERVER, Obstacle.NOT_KAFKA):
+    if host.process is None and probe.obstacle in (Obstacle.WEB_SERVER, Obstacle.NOT_KAFKA):
         yield Finding(
             "port-taken",
-            f"The node cannot listen at {visit.address}, where {obstacle_text(visit)}.",
+            f"The node cannot listen at {probe.address}, where {obstacle_text(probe)}.",
             "Stop that program (find it with `ss -ltnp`), or give the listener a different port.",
-            (str(visit.address),),
+            (str(probe.address),),
         )
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from minikafka.doctor.findings import Finding
+from minikafka.doctor.judging.connection import obstacle_text
 from minikafka.doctor.judging.host import ANOTHER_CLUSTER, cluster_id_of, judge_own_port
-from minikafka.doctor.judging.way import obstacle_text
-from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Visit, Voter
+from minikafka.doctor.observations import ANOTHER_NODE, Host, Obstacle, Probe, Voter
 
 if TYPE_CHECKING:
     from minikafka.server.settings.broker import BrokerSettings
@@ -36,34 +36,34 @@ def judge_quorum(
     is_static = bool(settings.controller_quorum_voters)
     key = f"controller.quorum.{'voters' if is_static else 'bootstrap.servers'}"
     cluster_id = cluster_id_of(host)
-    yield from _other_clusters(host, [each.visit for each in voters], cluster_id)
-    troubles, has_leader = {}, False
+    yield from _other_clusters(host, [each.probe for each in voters], cluster_id)
+    problems, has_leader = {}, False
     for voter in voters:
-        trouble = _trouble(voter.visit, voter.node_id, cluster_id)
-        if trouble is None:
-            has_leader |= voter.visit.leader_id >= 0
+        voter_problem = _voter_problem(voter.probe, voter.node_id, cluster_id)
+        if voter_problem is None:
+            has_leader |= voter.probe.leader_id >= 0
         elif voter.is_own and host.process is None:
-            yield from judge_own_port(host, voter.visit)
+            yield from judge_own_port(host, voter.probe)
         else:
             name = "the controller" if voter.node_id is None else f"voter {voter.node_id}"
-            troubles[str(voter.visit.address)] = f"{name} at {voter.visit.address} {trouble}"
-    told = "; ".join(troubles.values())
+            problems[str(voter.probe.address)] = f"{name} at {voter.probe.address} {voter_problem}"
+    details = "; ".join(problems.values())
     remedy = (
         f"Start the voters that are down. Check that {key} lists the host and port of each "
         "voter's controller listener and is the same on every node."
     )
-    if any(each.visit.obstacle in _OF_SECURITY for each in voters):
+    if any(each.probe.obstacle in _OF_SECURITY for each in voters):
         remedy = (
             "Give every node the same security protocol for the controller listener in "
             "listener.security.protocol.map, key stores and trust stores that match, and "
             "credentials that the voters accept (sasl.mechanism.controller.protocol and the "
             "listener's sasl.jaas.config)."
         )
-    if troubles and not has_leader and (not is_static or 2 * len(troubles) >= len(voters)):
-        yield Finding("no-majority", f"{_NO_MAJORITY}: {told}.", remedy, tuple(troubles))
-    elif troubles:
-        problem = f"Some addresses in {key} cannot be reached: {told}."
-        yield Finding("voter-unreachable", problem, remedy, tuple(troubles))
+    if problems and not has_leader and (not is_static or 2 * len(problems) >= len(voters)):
+        yield Finding("no-majority", f"{_NO_MAJORITY}: {details}.", remedy, tuple(problems))
+    elif problems:
+        problem = f"Some addresses in {key} cannot be reached: {details}."
+        yield Finding("voter-unreachable", problem, remedy, tuple(problems))
     elif voters and not has_leader and host.process is not None:
         problem = f"{_NO_MAJORITY}: the controllers that respond have no leader."
         yield Finding(
@@ -73,29 +73,29 @@ def judge_quorum(
         )
 
 
-def _trouble(visit: Visit, voter_id: int | None, cluster_id: str | None) -> str | None:
+def _voter_problem(probe: Probe, voter_id: int | None, cluster_id: str | None) -> str | None:
     """Describe what is wrong at a voter's address as the end of a sentence, or return None."""
-    if visit.obstacle is not None:
-        return f"is unavailable because {obstacle_text(visit)}"
-    if not visit.is_controller:
+    if probe.obstacle is not None:
+        return f"is unavailable because {obstacle_text(probe)}"
+    if not probe.is_controller:
         return "is a broker's listener, not a controller's"
-    if None not in (visit.cluster_id, cluster_id) and visit.cluster_id != cluster_id:
+    if None not in (probe.cluster_id, cluster_id) and probe.cluster_id != cluster_id:
         return "belongs to another cluster"
-    if None not in (visit.node_id, voter_id) and visit.node_id != voter_id:
-        return f"is {'another node' if visit.node_id == ANOTHER_NODE else f'node {visit.node_id}'}"
+    if None not in (probe.node_id, voter_id) and probe.node_id != voter_id:
+        return f"is {'another node' if probe.node_id == ANOTHER_NODE else f'node {probe.node_id}'}"
     return None
 
 
 def _other_clusters(
-    host: Host, visits: Sequence[Visit], cluster_id: str | None
+    host: Host, probes: Sequence[Probe], cluster_id: str | None
 ) -> Iterator[Finding]:
-    for visit in visits:
-        if visit.is_controller and cluster_id and visit.cluster_id not in (None, cluster_id):
+    for probe in probes:
+        if probe.is_controller and cluster_id and probe.cluster_id not in (None, cluster_id):
             path = host.directories[0].path
             yield Finding(
                 "another-cluster",
                 f"{path}/meta.properties belongs to cluster {cluster_id}, but the controller at "
-                f"{visit.address} belongs to another cluster ({visit.cluster_id}).",
+                f"{probe.address} belongs to another cluster ({probe.cluster_id}).",
                 f"{ANOTHER_CLUSTER} If the other voters are new, they started with empty logs and "
                 "formed a new cluster. In that case, keep this node's data, delete theirs, and "
                 'see "From one node to three" in docs/operating.md.',

@@ -69,8 +69,8 @@ def _hidden_brokers(state: ClusterState) -> set[int]:
     return (up & _holders(state)).difference(each.node_id for each in state.health.overview.brokers)
 
 
-def _partition(state: ClusterState, place: TopicPartition) -> PartitionInfo:
-    return state.health.topics[place.topic].partitions[place.partition]
+def _partition(state: ClusterState, topic_partition: TopicPartition) -> PartitionInfo:
+    return state.health.topics[topic_partition.topic].partitions[topic_partition.partition]
 
 
 def _texts(values: Iterable[object]) -> tuple[str, ...]:
@@ -177,9 +177,15 @@ def _more_replicas(state: ClusterState, topic: str) -> str:
 def _offline(state: ClusterState) -> Iterator[Finding]:
     hidden = _hidden_brokers(state)
     offline = [p for p in state.health.offline if hidden.isdisjoint(_partition(state, p).isr)]
-    alone = [place for place in offline if len(_partition(state, place).replicas) == 1]
+    alone = [
+        topic_partition
+        for topic_partition in offline
+        if len(_partition(state, topic_partition).replicas) == 1
+    ]
     if alone:
-        holders = sorted({_partition(state, place).replicas[0] for place in alone})
+        holders = sorted(
+            {_partition(state, topic_partition).replicas[0] for topic_partition in alone}
+        )
         yield Finding(
             "only-replica-away",
             f"There is no leader for {named('partition', partition_names(alone))}, because the "
@@ -226,7 +232,9 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
             f"{set_config(name, MIN_ISR, brittle[name] - 1)}.",
             tuple(brittle),
         )
-    if names := partition_names(place for place in refusing if place.topic not in brittle):
+    if names := partition_names(
+        topic_partition for topic_partition in refusing if topic_partition.topic not in brittle
+    ):
         yield Finding(
             "under-min-isr",
             f"The ISR is smaller than {MIN_ISR} in {named('partition', names)}. Writes with "
@@ -237,7 +245,7 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
         )
     short = set(health.under_replicated) - refusing - {*health.offline, *health.reassigning}
     if short:
-        partitions = [_partition(state, place) for place in short]
+        partitions = [_partition(state, topic_partition) for topic_partition in short]
         missing = sorted({id_ for each in partitions for id_ in {*each.replicas} - {*each.isr}})
         yield Finding(
             "under-replicated",
@@ -250,7 +258,7 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
 
 
 def _single_replicas(state: ClusterState) -> Iterator[Finding]:
-    offline = {place.topic for place in state.health.offline}
+    offline = {topic_partition.topic for topic_partition in state.health.offline}
     single = sorted(
         name
         for name, topic in state.health.topics.items()

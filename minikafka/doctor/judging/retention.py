@@ -70,8 +70,8 @@ def _deleting_topics(state: ClusterState) -> list[_Topic]:
                 known = sizes.setdefault(topic, {})
                 known[partition] = max(known.get(partition, 0), replica.size_bytes)
     times: dict[str, list[RecordTimes]] = {}
-    for place, found in state.record_times.items():
-        times.setdefault(place.topic, []).append(found)
+    for topic_partition, found in state.record_times.items():
+        times.setdefault(topic_partition.topic, []).append(found)
     return [
         _Topic(
             name,
@@ -120,8 +120,8 @@ def _full_disks(state: ClusterState) -> Iterator[Finding]:
             if not is_nearly_full(each.total_bytes, each.usable_bytes):
                 continue
             sizes = Counter[str]()
-            for place, replica in each.replicas.items():
-                sizes[place.topic] += replica.size_bytes
+            for topic_partition, replica in each.replicas.items():
+                sizes[topic_partition.topic] += replica.size_bytes
             largest = some(f"{topic}: {size(count)}" for topic, count in sizes.most_common(3))
             yield Finding(
                 "disk-full",
@@ -142,7 +142,7 @@ def _limits_per_partition(
     too_large: set[str] = set()
     for directories in state.log_dirs.values():
         for each in directories:
-            counts = Counter(place.topic for place in each.replicas)
+            counts = Counter(topic_partition.topic for topic_partition in each.replicas)
             too_large.update(
                 name
                 for name, count in counts.items()
@@ -175,8 +175,8 @@ def _open_segments(topics: list[_Topic], now_ms: int) -> Iterator[Finding]:
     def outgrown(topic: _Topic) -> bool:
         largest = max(topic.partition_bytes, default=0)
         # segment.bytes cannot be set below the minimum.
-        is_mendable = topic.segment_bytes > max(topic.retention_bytes, _SEGMENT_BYTES_MIN)
-        return is_mendable and 0 < 2 * topic.retention_bytes < largest
+        is_fixable = topic.segment_bytes > max(topic.retention_bytes, _SEGMENT_BYTES_MIN)
+        return is_fixable and 0 < 2 * topic.retention_bytes < largest
 
     def outlived(topic: _Topic) -> bool:
         return 0 < topic.retention_ms < topic.segment_ms and any(
@@ -263,7 +263,7 @@ def _past_times(state: ClusterState, topics: list[_Topic], now_ms: int) -> Itera
 
 
 def _emptied(state: ClusterState, topics: list[_Topic]) -> Iterator[Finding]:
-    emptied = {place.topic for place in state.emptied}
+    emptied = {topic_partition.topic for topic_partition in state.emptied}
     if found := _where(topics, lambda t: t.name in emptied and not t.times and t.retention_ms >= 0):
         topic = _first(found)
         yield Finding(

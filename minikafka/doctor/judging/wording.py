@@ -29,9 +29,9 @@ def named(kind: str, names: Iterable[object]) -> str:
     return f"{kind}{'' if len(listed) == 1 else 's'} {some(listed)}"
 
 
-def partition_names(places: Iterable[tuple[str, int]]) -> tuple[str, ...]:
+def partition_names(topic_partitions: Iterable[tuple[str, int]]) -> tuple[str, ...]:
     """Return the sorted names of partitions, such as `orders-0`."""
-    return tuple(f"{topic}-{partition}" for topic, partition in sorted(places))
+    return tuple(f"{topic}-{partition}" for topic, partition in sorted(topic_partitions))
 
 
 def duration(ms: float) -> str:

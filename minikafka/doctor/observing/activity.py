@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from minikafka.doctor.judging.groups import OVERDUE_MS, is_worth_watching, standing
+from minikafka.doctor.judging.groups import OVERDUE_MS, is_worth_watching, stalled_partitions
 from minikafka.doctor.observations import Activity, OpenTransaction
 from minikafka.operations import (
     GroupLag,
@@ -46,45 +46,51 @@ async def observe_activity(
     Return immediately if there are none. Raises ClientError if no broker responds.
     """
     now = asyncio.get_running_loop().time
-    looks = {
-        name: [each] for name, each in (await _look(survey, _liveliest(survey, groups))).items()
+    samples = {
+        name: [each] for name, each in (await _sample(survey, _most_active(survey, groups))).items()
     }
     blocked = await _blocked_partitions(survey)
-    watched = [name for name in looks if is_worth_watching(looks[name])]
-    unwatched = [name for name in watched[_WATCHED_MAX:] if looks[name][0].group.members]
+    watched = [name for name in samples if is_worth_watching(samples[name])]
+    unwatched = [name for name in watched[_WATCHED_MAX:] if samples[name][0].group.members]
     if unwatched:
-        survey.miss(
+        survey.record_gap(
             "lagging groups", f"{len(unwatched)} groups were skipped because too many are lagging"
         )
     for name in unwatched:
-        del looks[name]
+        del samples[name]
     del watched[_WATCHED_MAX:]
     began = now()
     while (watched or blocked) and now() - began < watch_s:
         await asyncio.sleep(_PAUSE_S)
-        seen = await _look(survey, watched)
+        seen = await _sample(survey, watched)
         for name in watched:
             if name in seen:
-                looks[name].append(seen[name])
+                samples[name].append(seen[name])
             else:
-                del looks[name]
-        watched = [name for name in seen if is_worth_watching(looks[name])]
+                del samples[name]
+        watched = [name for name in seen if is_worth_watching(samples[name])]
         stable = await _offsets(survey, blocked, read_committed=True)
         blocked = {
-            place: offset for place, offset in blocked.items() if stable.get(place) == offset
+            topic_partition: offset
+            for topic_partition, offset in blocked.items()
+            if stable.get(topic_partition) == offset
         }
     watched_ms = round((now() - began) * 1000)
-    places = {place for name in watched for place in standing(looks[name])}
-    overdue_below = await first_offsets_from(survey, places, WallClock().now_ms() - OVERDUE_MS)
-    return Activity(watched_ms, looks, overdue_below, await _transactions(survey, blocked))
+    topic_partitions = {
+        topic_partition for name in watched for topic_partition in stalled_partitions(samples[name])
+    }
+    overdue_below = await first_offsets_from(
+        survey, topic_partitions, WallClock().now_ms() - OVERDUE_MS
+    )
+    return Activity(watched_ms, samples, overdue_below, await _transactions(survey, blocked))
 
 
-def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
+def _most_active(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
     """Return the ids of the groups to check: rebalancing groups first, then stable, then empty
     ones.
     """
     if len(groups) > _GROUPS_MAX:
-        survey.miss(
+        survey.record_gap(
             "groups",
             f"only {_GROUPS_MAX} of {len(groups)} were checked, starting with those that have "
             "members",
@@ -93,33 +99,43 @@ def _liveliest(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
     return [each.group_id for each in ordered[:_GROUPS_MAX]]
 
 
-async def _look(survey: Survey, names: Sequence[str]) -> dict[str, GroupLag]:
+async def _sample(survey: Survey, names: Sequence[str]) -> dict[str, GroupLag]:
     return {each.group.group_id: each for each in await group_lags(survey, names)}
 
 
 async def _offsets(
-    survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
+    survey: Survey, topic_partitions: Iterable[TopicPartition], *, read_committed: bool
 ) -> dict[TopicPartition, int]:
-    wanted = list(places)
+    wanted = list(topic_partitions)
     found = (
         await offsets_at(survey, wanted, LATEST, read_committed=read_committed) if wanted else {}
     )
-    return {place: each.offset for place, each in found.items()}
+    return {topic_partition: each.offset for topic_partition, each in found.items()}
 
 
 async def _blocked_partitions(survey: Survey) -> dict[TopicPartition, int]:
     """Return the last stable offset of each partition where it is below the high watermark."""
     topics = await describe_topics(survey)
-    places = partitions_of({name: each for name, each in topics.items() if not each.is_internal})
-    if len(places) > _PARTITIONS_MAX:
-        survey.miss(
+    topic_partitions = partitions_of(
+        {name: each for name, each in topics.items() if not each.is_internal}
+    )
+    if len(topic_partitions) > _PARTITIONS_MAX:
+        survey.record_gap(
             "open transactions", f"only the first {_PARTITIONS_MAX} partitions were checked"
         )
     # Read the high watermark first, so that a record that arrives in between is not mistaken for an
     # open transaction.
-    ends = await _offsets(survey, places[:_PARTITIONS_MAX], read_committed=False)
-    stable = await _offsets(survey, (place for place in ends if ends[place]), read_committed=True)
-    return {place: offset for place, offset in stable.items() if offset < ends[place]}
+    ends = await _offsets(survey, topic_partitions[:_PARTITIONS_MAX], read_committed=False)
+    stable = await _offsets(
+        survey,
+        (topic_partition for topic_partition in ends if ends[topic_partition]),
+        read_committed=True,
+    )
+    return {
+        topic_partition: offset
+        for topic_partition, offset in stable.items()
+        if offset < ends[topic_partition]
+    }
 
 
 async def _transactions(
@@ -131,20 +147,20 @@ async def _transactions(
     admin = survey.admin
     producers = await survey.each(
         sorted(blocked)[:_GROUPS_MAX],
-        lambda place: f"producers of {partition_name(place)}",
-        lambda place, ms: admin.describe_producers(place, timeout_ms=ms),
+        lambda topic_partition: f"producers of {partition_name(topic_partition)}",
+        lambda topic_partition, ms: admin.describe_producers(topic_partition, timeout_ms=ms),
     )
     writers = {
-        place: producer
-        for place, of_partition in producers.items()
+        topic_partition: producer
+        for topic_partition, of_partition in producers.items()
         for producer in of_partition
-        if producer.transaction_start_offset == blocked[place]
+        if producer.transaction_start_offset == blocked[topic_partition]
     }
     known = await _coordinated(survey, {each.producer_id for each in writers.values()})
     now_ms = WallClock().now_ms()
     return [
-        _transaction(place, offset, writers.get(place), known, now_ms)
-        for place, offset in sorted(blocked.items())
+        _transaction(topic_partition, offset, writers.get(topic_partition), known, now_ms)
+        for topic_partition, offset in sorted(blocked.items())
     ]
 
 
@@ -152,7 +168,7 @@ async def _coordinated(survey: Survey, producer_ids: set[int]) -> dict[int, Tran
     if not producer_ids:
         return {}
     admin = survey.admin
-    listed = await survey.ask(
+    listed = await survey.try_request(
         "transactions",
         lambda ms: admin.list_transactions(producer_ids=sorted(producer_ids), timeout_ms=ms),
     )
@@ -165,19 +181,23 @@ async def _coordinated(survey: Survey, producer_ids: set[int]) -> dict[int, Tran
 
 
 def _transaction(
-    place: TopicPartition,
+    topic_partition: TopicPartition,
     offset: int,
     writer: ProducerDescription | None,
     known: Mapping[int, TransactionDescription],
     now_ms: int,
 ) -> OpenTransaction:
     if writer is None:
-        return OpenTransaction(place, offset)
+        return OpenTransaction(topic_partition, offset)
     found = known.get(writer.producer_id)
-    if found is None or place not in found.partitions:
+    if found is None or topic_partition not in found.partitions:
         # A coordinator hides transactions that the client may not describe, so only the age shows
         # whether this one is hanging.
         silent_ms = now_ms - writer.last_timestamp_ms
-        return OpenTransaction(place, offset, None, silent_ms, 0, silent_ms > _HANGS_AFTER_MS)
+        return OpenTransaction(
+            topic_partition, offset, None, silent_ms, 0, silent_ms > _HANGS_AFTER_MS
+        )
     open_ms = now_ms - found.start_time_ms
-    return OpenTransaction(place, offset, found.transactional_id, open_ms, found.timeout_ms)
+    return OpenTransaction(
+        topic_partition, offset, found.transactional_id, open_ms, found.timeout_ms
+    )

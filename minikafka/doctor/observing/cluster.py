@@ -68,7 +68,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
             ),
         ),
         _record_times(survey, health, names),
-        survey.ask("features", lambda ms: admin.describe_features(timeout_ms=ms)),
+        survey.try_request("features", lambda ms: admin.describe_features(timeout_ms=ms)),
     )
     return ClusterState(
         wall_ms=clock.now_ms(),
@@ -112,10 +112,10 @@ def _largest_topics(
     survey: Survey, health: Health, directories: Mapping[int, list[LogDirDescription]]
 ) -> list[str]:
     by_size = [each.topic for each in topic_sizes(directories) if each.topic in health.topics]
-    refusing = [place.topic for place in health.under_min_isr]
+    refusing = [topic_partition.topic for topic_partition in health.under_min_isr]
     names = list(dict.fromkeys((*refusing, *by_size, *health.topics)))
     if len(names) > _TOPICS_MAX:
-        survey.miss(
+        survey.record_gap(
             "settings and timestamps", f"only the {_TOPICS_MAX} largest topics were checked"
         )
     return names[:_TOPICS_MAX]
@@ -129,18 +129,24 @@ async def _record_times(
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     offline = set(health.offline)
-    places = [place for place in partitions_of(topics) if place not in offline]
-    if len(places) > _PARTITIONS_MAX:
-        survey.miss(
+    topic_partitions = [
+        topic_partition
+        for topic_partition in partitions_of(topics)
+        if topic_partition not in offline
+    ]
+    if len(topic_partitions) > _PARTITIONS_MAX:
+        survey.record_gap(
             "timestamps", f"only {_PARTITIONS_MAX} partitions of the largest topics were checked"
         )
-    largest = await offsets_at(survey, places[:_PARTITIONS_MAX], MAX_TIMESTAMP)
-    stamped = {place for place, found in largest.items() if found.timestamp_ms >= 0}
+    largest = await offsets_at(survey, topic_partitions[:_PARTITIONS_MAX], MAX_TIMESTAMP)
+    stamped = {
+        topic_partition for topic_partition, found in largest.items() if found.timestamp_ms >= 0
+    }
     first = await offsets_at(survey, stamped, 0)
     times = {
-        place: RecordTimes(found.timestamp_ms, largest[place].timestamp_ms)
-        for place, found in first.items()
+        topic_partition: RecordTimes(found.timestamp_ms, largest[topic_partition].timestamp_ms)
+        for topic_partition, found in first.items()
         if found.offset >= 0
     }
     starts = await offsets_at(survey, largest.keys() - times.keys(), EARLIEST)
-    return times, [place for place, found in starts.items() if found.offset > 0]
+    return times, [topic_partition for topic_partition, found in starts.items() if found.offset > 0]

@@ -128,7 +128,7 @@ def _directory(path: Path, user: User) -> Directory:
         total_bytes=space.f_blocks * space.f_frsize,
         usable_bytes=space.f_bavail * space.f_frsize,
     )
-    if link := next(filter(_leads_nowhere, (path, *path.parents)), None):
+    if link := next(filter(_is_dangling_link, (path, *path.parents)), None):
         return found._replace(damage=f"{link} is a link to {link.readlink()}, which does not exist")
     if not there.is_dir():
         return found._replace(damage=f"{there} is not a directory")
@@ -141,7 +141,7 @@ def _directory(path: Path, user: User) -> Directory:
     return found._replace(forbidden=owned)
 
 
-def _leads_nowhere(path: Path) -> bool:
+def _is_dangling_link(path: Path) -> bool:
     """Return whether the path is a dangling symbolic link, for example to an unmounted disk."""
     try:
         path.stat()

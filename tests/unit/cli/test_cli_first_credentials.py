@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from minikafka.cli.commands.storage.first_credentials import first_credentials
+from minikafka.cli.commands.storage.initial_credentials import initial_credentials
 from minikafka.cli.exits import ToolError
 
 NEWEST = 30
@@ -16,7 +16,7 @@ def test_the_keys_that_kafka_derives() -> None:
         'SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]',
         "SCRAM-SHA-256=[name=bob,password=a,salt=N3E]",
     ]
-    alice, bob = first_credentials(words, NEWEST, Random(1))
+    alice, bob = initial_credentials(words, NEWEST, Random(1))
     assert (alice.name, alice.mechanism, alice.salt, alice.iterations) == ("alice", 2, b"7q", 8192)
     assert alice.stored_key.hex().startswith("7176a349f91eb2e11d99e957308135")
     assert alice.server_key.hex().startswith("4c617c0eddee5ac6585f2fbf501b7c")
@@ -27,7 +27,7 @@ def test_the_keys_that_kafka_derives() -> None:
 
 def test_salts_are_made_and_differ() -> None:
     word = "SCRAM-SHA-256=[name=alice,password=a]"
-    first, second = first_credentials([word, word], NEWEST, Random(1))
+    first, second = initial_credentials([word, word], NEWEST, Random(1))
     assert first.salt != second.salt
     assert first.stored_key != second.stored_key
     assert len(first.salt) > 16
@@ -55,12 +55,12 @@ def test_salts_are_made_and_differ() -> None:
 )
 def test_what_is_refused(word: str, complaint: str) -> None:
     with pytest.raises(ToolError) as refused:
-        first_credentials([word], NEWEST, Random(1))
+        initial_credentials([word], NEWEST, Random(1))
     assert complaint in str(refused.value)
 
 
 def test_an_old_cluster_has_no_such_records() -> None:
     word = "SCRAM-SHA-256=[name=a,password=a]"
-    assert len(first_credentials([word], 11, Random(1))) == 1
+    assert len(initial_credentials([word], 11, Random(1))) == 1
     with pytest.raises(ToolError, match=r"only supported in metadata\.version 3\.5-IV2 or later"):
-        first_credentials([word], 10, Random(1))
+        initial_credentials([word], 10, Random(1))

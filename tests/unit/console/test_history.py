@@ -1,6 +1,6 @@
 """What the console remembers is bounded, and says where nobody was watching."""
 
-from minikafka.console.watching.history import Happening, Rate, Recent, Series, Timeline
+from minikafka.console.watching.history import LruCache, Rate, Series, Timeline, TimelineEvent
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
@@ -31,9 +31,9 @@ def test_a_partition_that_returns_or_is_truncated_is_no_burst():
 def test_a_timeline_tells_of_its_gap_and_of_one_topic():
     timeline = Timeline()
     subjects = {"__internal": ["__internal-0"], "a": ["a-0"], "b": ["b-0", "b-1", "b-2", "b-3"]}
-    timeline.look(0, [])
-    timeline.look(1000, [])
-    timeline.look(61_000, [Happening("bad", "No leader for {}.", "", subjects)])
+    timeline.poll(0, [])
+    timeline.poll(1000, [])
+    timeline.poll(61_000, [TimelineEvent("bad", "No leader for {}.", "", subjects)])
     gap = "Not monitored for 60 s."
     for topic, texts in {
         None: ["No leader for a-0, b-0, b-1 and 3 more.", gap],
@@ -44,7 +44,7 @@ def test_a_timeline_tells_of_its_gap_and_of_one_topic():
 
 
 def test_what_was_not_used_for_longest_is_dropped():
-    recent = Recent(2)
+    recent = LruCache(2)
     for key in "abac":
         recent.get(key, key.upper)
     assert [recent.get(key, str) for key in "acb"] == ["A", "C", ""]
@@ -53,21 +53,21 @@ def test_what_was_not_used_for_longest_is_dropped():
 def test_a_timeline_keeps_fewer_events_if_they_name_very_many_partitions():
     timeline, subjects = Timeline(), {"wide": ["wide-0"] * 30_000}
     for at_ms in range(10):
-        timeline.add(at_ms, Happening("bad", "No leader for {}.", "", subjects))
+        timeline.add(at_ms, TimelineEvent("bad", "No leader for {}.", "", subjects))
     assert [each["at"] for each in timeline.shown()] == [9, 8, 7]
     for at_ms in range(200):
-        timeline.add(at_ms, Happening("info", "Topic created: {}.", "", {"a": ["a"]}))
+        timeline.add(at_ms, TimelineEvent("info", "Topic created: {}.", "", {"a": ["a"]}))
     assert timeline.shown("wide") == []
 
 
 def test_members_with_one_client_id_are_told_apart():
-    history, place = GroupHistory(), TopicPartition("t", 0)
+    history, topic_partition = GroupHistory(), TopicPartition("t", 0)
     for owner in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb"):
         members = [
-            MemberDescription(each, None, "rdkafka", "/::1", [place] * (each == owner))
+            MemberDescription(each, None, "rdkafka", "/::1", [topic_partition] * (each == owner))
             for each in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb")
         ]
-        history.look(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
+        history.poll(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
     assert [each["text"] for each in history.timeline.shown()] == [
         "rdkafka (…bbbbbb) was assigned t-0.",
         "rdkafka (…aaaaaa) released t-0.",

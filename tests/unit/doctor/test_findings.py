@@ -10,22 +10,22 @@ import pytest
 from harness.broker import free_port
 
 from minikafka.doctor import Finding, Report, examine_cluster
+from minikafka.doctor.judging.connection import judge_connection
 from minikafka.doctor.judging.host import judge_closed_port, judge_host
 from minikafka.doctor.judging.quorum import judge_quorum
 from minikafka.doctor.judging.replication import INTERNAL_TOPICS, judge_replication
 from minikafka.doctor.judging.retention import judge_retention
-from minikafka.doctor.judging.way import judge_way
 from minikafka.doctor.node_examination import NodeStart, examine_node
 from minikafka.doctor.observations import (
     Address,
     ClusterState,
+    ConnectionPath,
     Directory,
     Host,
     Obstacle,
+    Probe,
     Process,
-    Visit,
     Voter,
-    Way,
 )
 from minikafka.operations import Broker, ClusterOverview, Health
 from minikafka.protocol.types import ZERO_UUID
@@ -41,7 +41,7 @@ from minikafka_client import (
     TopicPartition,
 )
 
-PLACE = TopicPartition("orders", 0)
+PARTITION = TopicPartition("orders", 0)
 AT = Address("kafka", 9092)
 GIB = 1 << 30
 NODE = {
@@ -109,8 +109,11 @@ FULL = {1: [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, GIB, {})]}
         ("broker-silent", cluster(silent_brokers=[2])),
         ("voter-behind", cluster(health={"lagging_voters": [2]})),
         ("directory-offline", cluster(health={"failed_log_dirs": [(2, "/data")]})),
-        ("no-leader", cluster(health={"offline": [PLACE]})),
-        ("under-min-isr", cluster(health={"under_min_isr": [PLACE], "under_replicated": [PLACE]})),
+        ("no-leader", cluster(health={"offline": [PARTITION]})),
+        (
+            "under-min-isr",
+            cluster(health={"under_min_isr": [PARTITION], "under_replicated": [PARTITION]}),
+        ),
         ("default-replicas", cluster(broker_configs={1: {"default.replication.factor": "4"}})),
         ("disk-full", cluster(log_dirs=FULL)),
         ("throttle-left", cluster(topic_configs=THROTTLED)),
@@ -122,21 +125,21 @@ def test_in_a_cluster(code: str, state: ClusterState) -> None:
 
 
 def test_the_throttle_of_a_move_under_way_is_in_its_place() -> None:
-    assert judged(cluster(health={"reassigning": [PLACE]}, topic_configs=THROTTLED)) == []
+    assert judged(cluster(health={"reassigning": [PARTITION]}, topic_configs=THROTTLED)) == []
 
 
 @pytest.mark.parametrize(
     ("code", "visit"),
     [
-        ("unknown-name", Visit(AT, Obstacle.UNKNOWN_NAME, "Name or service not known")),
-        ("unreachable", Visit(AT, Obstacle.UNREACHABLE, "No route to host")),
-        ("no-brokers", Visit(AT)),
+        ("unknown-name", Probe(AT, Obstacle.UNKNOWN_NAME, "Name or service not known")),
+        ("unreachable", Probe(AT, Obstacle.UNREACHABLE, "No route to host")),
+        ("no-brokers", Probe(AT)),
     ],
 )
-def test_on_the_way(code: str, visit: Visit) -> None:
-    (finding,) = judge_way(Way([visit], {}))
+def test_on_the_way(code: str, probe: Probe) -> None:
+    (finding,) = judge_connection(ConnectionPath([probe], {}))
     assert (finding.code, finding.subjects) == (code, ("kafka:9092",))
-    assert visit.detail in finding.problem
+    assert probe.detail in finding.problem
 
 
 async def test_a_cluster_that_cannot_be_asked() -> None:
@@ -160,20 +163,20 @@ def test_on_a_machine() -> None:
         (["directory-damaged"], [Directory("/data", damage="/data is not a directory")]),
     ):
         assert codes(judge_host(settings, machine(*directories), None)) == expected
-    assert judge_closed_port(machine(formatted), Visit(AT, Obstacle.REFUSED)).code == "not-ready"
+    assert judge_closed_port(machine(formatted), Probe(AT, Obstacle.REFUSED)).code == "not-ready"
 
 
 def test_a_voter_that_is_away_while_the_others_have_a_leader() -> None:
-    led = Visit(AT, is_controller=True, leader_id=1)
+    led = Probe(AT, is_controller=True, leader_id=1)
     voters = [Voter(1, led, True), Voter(2, led, False)]
     settings, host = load(NODE, [], {}).settings(), machine(Directory("/data"))
     assert codes(judge_quorum(settings, host, [*voters, Voter(3, led, False)])) == []
-    away = Voter(3, Visit(Address("c", 9093), Obstacle.REFUSED), False)
+    away = Voter(3, Probe(Address("c", 9093), Obstacle.REFUSED), False)
     assert codes(judge_quorum(settings, host, [*voters, away])) == ["voter-unreachable"]
 
 
 def test_voters_that_refuse_the_login_need_not_be_started() -> None:
-    voters = [Voter(id_, Visit(Address("a", id_), Obstacle.LOGIN_FAILED), False) for id_ in (1, 2)]
+    voters = [Voter(id_, Probe(Address("a", id_), Obstacle.LOGIN_FAILED), False) for id_ in (1, 2)]
     (finding,) = judge_quorum(load(NODE, [], {}).settings(), machine(Directory("/data")), voters)
     assert (finding.code, "sasl.jaas.config" in finding.remedy) == ("no-majority", True)
 

@@ -6,28 +6,37 @@ import pytest
 from harness.broker import PROJECT
 
 from minikafka.doctor import Report
+from minikafka.doctor.judging.connection import judge_connection, skipped_connection_checks
 from minikafka.doctor.judging.groups import is_worth_watching, judge_activity
-from minikafka.doctor.judging.way import judge_way, unseen_on_way
-from minikafka.doctor.observations import Activity, Address, Obstacle, OpenTransaction, Visit, Way
+from minikafka.doctor.observations import (
+    Activity,
+    Address,
+    ConnectionPath,
+    Obstacle,
+    OpenTransaction,
+    Probe,
+)
 from minikafka.operations import GroupLag, PartitionProgress
 from minikafka_client import GroupDescription, MemberDescription, Node, TopicPartition
 
-PLACE = TopicPartition("orders", 0)
+PARTITION = TopicPartition("orders", 0)
 
 
 def look(member: str | None, offset: int | None, end: int = 100, state: str = "Stable") -> GroupLag:
-    members = [MemberDescription(member, None, "client", "host", [PLACE])] if member else []
+    members = [MemberDescription(member, None, "client", "host", [PARTITION])] if member else []
     lag = None if offset is None else end - offset
     group = GroupDescription("billing", state if member else "Empty", "consumer", "", members)
-    return GroupLag(group, [PartitionProgress(PLACE, offset, end, lag, member)], "classic")
+    return GroupLag(group, [PartitionProgress(PARTITION, offset, end, lag, member)], "classic")
 
 
 def judged(
-    *looks: GroupLag, overdue_below: int = 0, transactions: tuple[OpenTransaction, ...] = ()
+    *samples: GroupLag, overdue_below: int = 0, transactions: tuple[OpenTransaction, ...] = ()
 ) -> tuple[list[str], list[str]]:
     """The codes of faults and of notes after a full watch."""
-    groups = {"billing": looks} if looks else {}
-    report = Report.of(judge_activity(Activity(8000, groups, {PLACE: overdue_below}, transactions)))
+    groups = {"billing": samples} if samples else {}
+    report = Report.of(
+        judge_activity(Activity(8000, groups, {PARTITION: overdue_below}, transactions))
+    )
     return [each.code for each in report.findings], [each.code for each in report.notes]
 
 
@@ -55,19 +64,19 @@ def test_one_restart_of_a_member_is_no_endless_rebalance() -> None:
 
 
 def test_a_young_transaction_is_a_fault_only_if_a_group_stands_at_it() -> None:
-    young = (OpenTransaction(PLACE, 10, "shop", 9000, 60_000),)
+    young = (OpenTransaction(PARTITION, 10, "shop", 9000, 60_000),)
     assert judged(look("a", 100), transactions=young) == ([], ["open-transaction"])
     assert judged(look("a", 10), look("a", 10), transactions=young) == (["open-transaction"], [])
 
 
 def test_a_hanging_transaction_comes_with_the_command_that_ends_it() -> None:
-    hanging = OpenTransaction(PLACE, 10, is_hanging=True)
+    hanging = OpenTransaction(PARTITION, 10, is_hanging=True)
     (finding,) = judge_activity(Activity(8000, {}, {}, [hanging]))
     assert "`minikafka transactions abort orders 0 --start-offset 10`" in finding.remedy
 
 
-def broker_at(host: str, *nodes: Node) -> Visit:
-    return Visit(Address(host, 9092), is_loopback=host == "localhost", cluster_id="c", nodes=nodes)
+def broker_at(host: str, *nodes: Node) -> Probe:
+    return Probe(Address(host, 9092), is_loopback=host == "localhost", cluster_id="c", nodes=nodes)
 
 
 @pytest.mark.parametrize(
@@ -77,15 +86,17 @@ def test_localhost_is_advertised_rightly_only_to_who_came_by_it(
     given: str, codes: list[str]
 ) -> None:
     node = Node(1, "localhost", 9092)
-    way = Way([broker_at(given, node)], {1: broker_at("localhost", node)})
-    assert [each.code for each in judge_way(way)] == codes
+    connection_path = ConnectionPath([broker_at(given, node)], {1: broker_at("localhost", node)})
+    assert [each.code for each in judge_connection(connection_path)] == codes
 
 
 def test_without_rights_brokers_are_told_apart_by_their_addresses_alone() -> None:
     one, two = (broker_at(host, Node(1, "a", 9092)) for host in "ab")
-    assert list(judge_way(Way([one], {1: one, 2: two}))) == []
-    assert "DescribeConfigs" in next(unseen_on_way(Way([one], {1: one, 2: two})))
-    assert {each.code for each in judge_way(Way([one], {1: one, 2: one}))} == {
+    assert list(judge_connection(ConnectionPath([one], {1: one, 2: two}))) == []
+    assert "DescribeConfigs" in next(
+        skipped_connection_checks(ConnectionPath([one], {1: one, 2: two}))
+    )
+    assert {each.code for each in judge_connection(ConnectionPath([one], {1: one, 2: one}))} == {
         "advertised-elsewhere"
     }
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from minikafka.operations import OperationError
-from minikafka.operations.placement import Placed, place_replicas
+from minikafka.operations.placement import PartitionPlacement, place_replicas
 from minikafka_client import TopicPartition
 
 Lists = list[list[int]]
@@ -17,7 +17,7 @@ def planned(
     before: Lists, racks: dict[int, str | None], factor: int | None = None, **options: object
 ) -> Lists:
     partitions = {
-        TopicPartition("t", number): Placed(replicas, replicas, factor or len(replicas))
+        TopicPartition("t", number): PartitionPlacement(replicas, replicas, factor or len(replicas))
         for number, replicas in enumerate(before)
     }
     return list(place_replicas(partitions, racks, **options).values())
@@ -61,15 +61,15 @@ def test_a_leaving_broker_is_replaced_within_its_rack() -> None:
 
 
 def test_fewer_replicas_are_those_in_sync() -> None:
-    partitions = {TopicPartition("t", 0): Placed([1, 2, 3], [3], 1)}
+    partitions = {TopicPartition("t", 0): PartitionPlacement([1, 2, 3], [3], 1)}
     assert list(place_replicas(partitions, dict.fromkeys((1, 2, 3))).values()) == [[3]]
 
 
 def test_a_broker_that_is_down_keeps_its_replicas_and_gets_none() -> None:
-    after = planned([[1], [3], [1]], dict.fromkeys((1, 2, 3)), 2, resting=[3], balance=True)
+    after = planned([[1], [3], [1]], dict.fromkeys((1, 2, 3)), 2, fenced=[3], balance=True)
     assert [3 in each for each in after] == [False, True, False]
     with pytest.raises(OperationError, match="t-0 needs 3 replicas"):
-        planned([[1]], dict.fromkeys((1, 2, 3)), 3, resting=[3])
+        planned([[1]], dict.fromkeys((1, 2, 3)), 3, fenced=[3])
 
 
 @given(
@@ -98,7 +98,7 @@ def test_every_plan(
 def test_another_number_of_replicas_is_spread_evenly_where_that_copies_nothing_more() -> None:
     for before, factor in (([[1], [2], [3]], 2), ([[1, 2], [2, 1], [3, 1]], 1)):
         partitions = {
-            TopicPartition("orders", number): Placed(replicas, replicas, factor)
+            TopicPartition("orders", number): PartitionPlacement(replicas, replicas, factor)
             for number, replicas in enumerate(before)
         }
         after = list(place_replicas(partitions, dict.fromkeys((1, 2, 3))).values())

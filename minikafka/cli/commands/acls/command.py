@@ -10,8 +10,8 @@ from typing import Final
 from minikafka.cli.commands.acls.arguments import RESOURCE_OPTIONS
 from minikafka.cli.connecting.administration import Action, run_admin
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json, print_table
-from minikafka.cli.terminal.question import is_agreed, is_somebody_there
 from minikafka.protocol.acls import CLUSTER_NAME, WILDCARD
 from minikafka_client import (
     Acl,
@@ -80,9 +80,9 @@ async def _remove(admin: Admin, options: Namespace) -> int:
         if options.operation or any(getattr(options, role) for role in _ROLES):
             raise UsageError("specify a principal with --allow-principal or --deny-principal")
         filters = _resource_filters(options)
-    if not options.yes and is_somebody_there():
+    if not options.yes and is_interactive():
         count = len(await _matching(admin, filters))
-        if count and not await is_agreed(f"This removes {count} ACL(s). Continue?"):
+        if count and not await ask_yes_no(f"This removes {count} ACL(s). Continue?"):
             raise ToolError("nothing was removed")
     _print(await admin.delete_acls(filters), options)
     return OK
@@ -115,7 +115,7 @@ def _acls(options: Namespace) -> list[Acl]:
     Raises UsageError if the options are incomplete or contradictory.
     """
     resources = _resources(options)
-    whom: list[tuple[str, PermissionType, str]] = []
+    grants: list[tuple[str, PermissionType, str]] = []
     if not resources:
         raise UsageError(
             f"specify a resource with {', '.join(RESOURCE_OPTIONS.values())} or --cluster"
@@ -125,12 +125,12 @@ def _acls(options: Namespace) -> list[Acl]:
         principals, hosts = getattr(options, f"{word}_principal"), getattr(options, f"{word}_host")
         if hosts and not principals:
             raise UsageError(f"--{word}-host needs --{word}-principal")
-        whom += product(map(_principal, principals), [permission], hosts or [WILDCARD])
+        grants += product(map(_principal, principals), [permission], hosts or [WILDCARD])
     acls = {
         Acl(kind, name, principal, operation, permission, host, pattern)
         for kind, name, pattern in resources
         for operation in _operations(kind, options)
-        for principal, permission, host in whom
+        for principal, permission, host in grants
     }
     return sorted(acls)
 

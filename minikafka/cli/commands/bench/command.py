@@ -79,7 +79,7 @@ def _run(options: Namespace) -> int:
             f"For a report with charts, run: minikafka bench report --results {where}",
             file=sys.stderr,
         )
-    return FAILED if len(results) < len(experiments) else _verdict(results, options)
+    return FAILED if len(results) < len(experiments) else _exit_status(results, options)
 
 
 def _select(names: Sequence[str], *, by_address: bool) -> list[Experiment]:
@@ -114,7 +114,7 @@ def _report(options: Namespace) -> int:
                 f"{result.experiment.name}: the measurements do not support this claim: {claim}",
                 file=sys.stderr,
             )
-    return _verdict(results, options)
+    return _exit_status(results, options)
 
 
 def _profile(options: Namespace) -> int:
@@ -141,5 +141,5 @@ def _look_up(kind: str, name: str, known: Mapping[str, T]) -> T:
     return known[name]
 
 
-def _verdict(results: Sequence[Result], options: Namespace) -> int:
+def _exit_status(results: Sequence[Result], options: Namespace) -> int:
     return FAILED if options.strict and any(each.answer().refuted for each in results) else OK

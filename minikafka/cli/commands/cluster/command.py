@@ -19,7 +19,7 @@ from minikafka.cli.connecting.administration import (
 )
 from minikafka.cli.connecting.client_configs import ADMIN, configured_arguments
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.cli.terminal.output import print_json, print_table, tell
+from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations import Broker, Survey, cluster_overview, list_brokers, log_dirs
 from minikafka.operations.cluster import describe_quorum
 from minikafka.protocol.apis import ApiKey
@@ -29,7 +29,7 @@ from minikafka_client import AuthorizationError, QuorumDescription, QuorumReplic
 from minikafka_client.cluster import Cluster
 from minikafka_client.config import ClientConfig
 
-_TOLD_AFTER_S: Final = 1.0
+_NOTICE_AFTER_S: Final = 1.0
 
 
 def run(options: Namespace) -> int:
@@ -37,14 +37,16 @@ def run(options: Namespace) -> int:
 
 
 async def _describe(survey: Survey, options: Namespace) -> None:
-    look = survey.aside()
-    found = await cluster_overview(look)
-    for gap in look.gaps:
+    overview_survey = survey.for_optional_data()
+    found = await cluster_overview(overview_survey)
+    for gap in overview_survey.gaps:
         # Any client may list the brokers, so the rest of the output is still valid.
         if isinstance(gap.error, AuthorizationError):
-            tell(f"minikafka cluster: could not determine the active controller: {gap.reason}")
+            print_message(
+                f"minikafka cluster: could not determine the active controller: {gap.reason}"
+            )
         else:
-            survey.miss(gap.subject, gap.error or gap.reason)
+            survey.record_gap(gap.subject, gap.error or gap.reason)
     living = [_broker_json(each) for each in found.brokers if not each.is_fenced]
     fenced = [_broker_json(each) for each in found.brokers if each.is_fenced]
     if options.json:
@@ -89,7 +91,7 @@ async def _ask_quorum(survey: Survey) -> QuorumDescription:
     down.
     """
     waiting = "minikafka cluster: waiting for the leader of the quorum"
-    timer = asyncio.get_running_loop().call_later(_TOLD_AFTER_S, tell, waiting)
+    timer = asyncio.get_running_loop().call_later(_NOTICE_AFTER_S, print_message, waiting)
     try:
         return await describe_quorum(survey)
     except Timeout as error:
@@ -143,14 +145,14 @@ async def _log_dirs(survey: Survey, options: Namespace) -> None:
         for directory in directories:
             replicas = [
                 {
-                    "topic": place.topic,
-                    "partition": place.partition,
+                    "topic": topic_partition.topic,
+                    "partition": topic_partition.partition,
                     "size": size.size_bytes,
                     "offsetLag": size.offset_lag,
                     "isFuture": size.is_future,
                 }
-                for place, size in sorted(directory.replicas.items())
-                if not options.topics or place.topic in options.topics
+                for topic_partition, size in sorted(directory.replicas.items())
+                if not options.topics or topic_partition.topic in options.topics
             ]
             code = directory.error_code
             documents.append(

@@ -14,10 +14,10 @@ from minikafka.cli.commands.partitions.moving import (
     start,
 )
 from minikafka.cli.exits import ToolError, UsageError
-from minikafka.cli.terminal.output import joined, print_json, tell
-from minikafka.cli.terminal.question import confirm
+from minikafka.cli.terminal.confirmation import confirm
+from minikafka.cli.terminal.output import joined, print_json, print_message
 from minikafka.operations import Survey, cluster_overview, voters
-from minikafka.operations.reassignments import look_at_replicas
+from minikafka.operations.reassignments import read_replica_state
 from minikafka.operations.retirement import finish_retirement, plan_retirement
 from minikafka.protocol.json_form import uuid_text
 from minikafka.protocol.types import ZERO_UUID
@@ -35,7 +35,7 @@ async def retire(survey: Survey, options: Namespace) -> None:
     It is safe to run this action again, for example after stopping the broker.
     """
     node = options.node
-    now = await look_at_replicas(survey)
+    now = await read_replica_state(survey)
     moves = plan_retirement(survey, now, node, allow_fewer_replicas=options.allow_fewer_replicas)
     if not options.json:
         print_plan(moves)
@@ -44,17 +44,19 @@ async def retire(survey: Survey, options: Namespace) -> None:
     is_unregistered = False
     try:
         if options.dry_run:
-            tell(f"{what}.")
+            print_message(f"{what}.")
             return
         await confirm(
             f"{what}. The broker will be unregistered once it is empty and stopped.",
             yes=options.yes,
         )
-        changed = {move.place for move in moves}
+        changed = {move.topic_partition for move in moves}
         under_way = [m for p, m in now.moving.items() if node in m.before and p not in changed]
         if all_moves := [*moves, *under_way]:
             await start(survey, all_moves, options.throttle)
-            await finish(survey, all_moves, [move.place for move in all_moves], options.throttle)
+            await finish(
+                survey, all_moves, [move.topic_partition for move in all_moves], options.throttle
+            )
         if survey.gaps:
             raise ToolError(
                 f"broker {node} was not unregistered, because it may hold the only copy of the "
@@ -65,15 +67,15 @@ async def retire(survey: Survey, options: Namespace) -> None:
         if options.json:
             print_json({**plan_json(moves), "broker": node, "unregistered": is_unregistered})
     if is_unregistered:
-        tell(f"Broker {node} is unregistered.")
+        print_message(f"Broker {node} is unregistered.")
     else:
-        tell(
+        print_message(
             f"Broker {node} holds no replicas. Stop the broker, then run this command again to "
             "unregister it."
         )
-    quorum = (await cluster_overview(survey.aside())).quorum
+    quorum = (await cluster_overview(survey.for_optional_data())).quorum
     if quorum is not None and any(voter.replica_id == node for voter in quorum.voters):
-        tell(
+        print_message(
             f"Node {node} is also a voter. To remove it from the quorum, run `minikafka cluster "
             f"remove-voter {node}`."
         )

@@ -44,7 +44,7 @@ async def _describe(survey: Survey, options: Namespace) -> None:
     name = await _name(survey, options)
     describe = partial(survey.admin.describe_configs, _kind(options.kind), name, keys=options.keys)
     if options.kind.startswith("broker") and name:
-        found = await survey.answer(lambda ms: describe(timeout_ms=ms), int(name))
+        found = await survey.request(lambda ms: describe(timeout_ms=ms), int(name))
     else:
         found = await describe()
     entries = [

@@ -13,7 +13,7 @@ from argparse import Namespace
 from itertools import islice
 from typing import Any, Final
 
-from minikafka.cli.commands.consume.last_records import is_given_up, last_records_start
+from minikafka.cli.commands.consume.last_records import has_stalled, last_records_start
 from minikafka.cli.commands.consume.offsets import (
     END,
     STORED,
@@ -24,15 +24,15 @@ from minikafka.cli.commands.consume.offsets import (
     stops,
 )
 from minikafka.cli.commands.consume.printing import plain_delimiter, record_printer
-from minikafka.cli.commands.consume.queue import work_on_queue
+from minikafka.cli.commands.consume.share_group import consume_share_group
 from minikafka.cli.connecting.administration import gap_lines, new_survey
 from minikafka.cli.connecting.client_configs import CONSUMER, admin_arguments, configured_arguments
-from minikafka.cli.connecting.naming import topics_named
 from minikafka.cli.connecting.running import connected, run_async
+from minikafka.cli.connecting.selection import select_topics
 from minikafka.cli.exits import FAILED, OK, IncompleteError, UsageError
-from minikafka.cli.terminal.output import tell
+from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
+from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
-from minikafka.cli.terminal.reader import until_reader_goes
 from minikafka.operations import Survey, describe_topics
 from minikafka.operations.coordinators import OFFSETS_TOPIC
 from minikafka.operations.group_kinds import find_group
@@ -47,11 +47,11 @@ from minikafka_client import (
     TopicPartition,
 )
 
-_LOOK_MS: Final = 200
+_POLL_MS: Final = 200
 """How often to check for the end of a partition while no records arrive. The last offsets may
 belong to records that the consumer does not return, such as transaction markers.
 """
-_AGAIN_S: Final = 1.0
+_RETRY_S: Final = 1.0
 """How long to retry an unavailable partition. The other partitions are not read during this time.
 """
 
@@ -60,7 +60,7 @@ def run(options: Namespace) -> int:
     if options.count is not None and options.count < 0:
         raise UsageError("-c must not be negative")
     if options.share is not None:
-        return run_async(work_on_queue(options))
+        return run_async(consume_share_group(options))
     return run_async(_Consumption(options).run())
 
 
@@ -106,10 +106,10 @@ class _Consumption:
         admin = Admin(bootstrap, **admin_arguments(self._arguments))
         async with connected(admin, bootstrap):
             self._survey = new_survey(admin, bootstrap, self._arguments)
-            topics = await topics_named(
+            topics = await select_topics(
                 self._survey, self._options.topics, regex=self._options.regex
             )
-            await self._tell_what_is_not_there(topics)
+            await self._warn_of_missing_topics(topics)
             if self._ends and "group" in self._arguments:
                 await self._require_coordinator()
             await self._consume(topics)
@@ -136,9 +136,9 @@ class _Consumption:
         )
         async with connected(consumer, bootstrap):
             if self._group is None:
-                await self._assign(await self._places(topics))
+                await self._assign(await self._selected_partitions(topics))
             try:
-                async with until_reader_goes(sys.stdout.fileno()):
+                async with stop_on_broken_pipe(sys.stdout.fileno()):
                     await self._pump(progress, interval_ms / 1000)
             except asyncio.CancelledError:
                 # The flushed offsets are committed when the consumer leaves its group.
@@ -148,7 +148,7 @@ class _Consumption:
                 progress.end()
             await self._commit()
 
-    async def _tell_what_is_not_there(self, topics: list[str]) -> None:
+    async def _warn_of_missing_topics(self, topics: list[str]) -> None:
         """Warn about each topic that does not exist.
 
         A consumer's metadata request may create the topic automatically, which would hide a
@@ -163,62 +163,71 @@ class _Consumption:
                     f"the topic {name} does not exist; it will be created if the brokers allow "
                     "automatic topic creation"
                 )
-                tell(f"minikafka consume: {text}")
+                print_message(f"minikafka consume: {text}")
 
     async def _require_coordinator(self) -> None:
         """Raise IncompleteError if the `__consumer_offsets` partition of the group has no
         leader.
         """
-        survey, group = self._survey.aside(), self._arguments["group"]
+        survey, group = self._survey.for_optional_data(), self._arguments["group"]
         topics = await describe_topics(self._survey, [OFFSETS_TOPIC], if_exists=True)
         if any(each.leader < 0 for topic in topics.values() for each in topic.partitions.values()):
-            await survey.ask(f"group {group}", lambda ms: find_group(survey.admin, group, ms))
+            await survey.try_request(
+                f"group {group}", lambda ms: find_group(survey.admin, group, ms)
+            )
         if survey.gaps:
             raise IncompleteError(gap_lines(survey.gaps))
 
     # --- manual assignment
 
-    async def _places(self, topics: list[str]) -> list[TopicPartition]:
+    async def _selected_partitions(self, topics: list[str]) -> list[TopicPartition]:
         """Return the partitions to read. Raises BrokerError if a topic does not exist."""
-        places = []
+        topic_partitions = []
         for topic in topics:
             there = await self._consumer.partitions(topic)
             for partition in self._options.partitions or there:
                 if partition not in there:
                     raise UsageError(f"{topic} has no partition {partition}")
-                places.append(TopicPartition(topic, partition))
-        return places
+                topic_partitions.append(TopicPartition(topic, partition))
+        return topic_partitions
 
-    async def _assign(self, places: list[TopicPartition]) -> None:
-        survey, names = self._survey.aside(), {place.topic for place in places}
+    async def _assign(self, topic_partitions: list[TopicPartition]) -> None:
+        survey, names = (
+            self._survey.for_optional_data(),
+            {topic_partition.topic for topic_partition in topic_partitions},
+        )
 
         async def are_known() -> bool:
             return len(await describe_topics(survey, names, if_exists=True)) == len(names)
 
         await survey.until(are_known)  # A new topic may not be known to every broker yet.
-        self._missing.update(places)
-        await self._take(places, survey)
-        _tell_gaps(survey)
+        self._missing.update(topic_partitions)
+        await self._start_reading(topic_partitions, survey)
+        _print_gaps(survey)
         self._assigned_once = True
 
-    async def _take(self, places: list[TopicPartition], survey: Survey) -> None:
+    async def _start_reading(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
         """Assign and start reading each of the partitions whose leader reports its offsets."""
         consumer, wanted = self._consumer, self._range
-        logs = await log_ranges(survey, places, read_committed=self._reads_committed)
+        logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
         if wanted.offset is not None and wanted.offset < 0 and logs:
-            async with connected(self._scout(), self._bootstrap) as scout:
-                found = await last_records_start(survey, scout, logs, -wanted.offset)
+            async with connected(self._new_tail_reader(), self._bootstrap) as tail_reader:
+                found = await last_records_start(survey, tail_reader, logs, -wanted.offset)
         else:
             found = await starts(survey, consumer, logs, wanted, self._start)
         if self._ends:
             self._stops = await stops(survey, logs, wanted)
-            found = {place: offset for place, offset in found.items() if place in self._stops}
+            found = {
+                topic_partition: offset
+                for topic_partition, offset in found.items()
+                if topic_partition in self._stops
+            }
         consumer.assign([*consumer.assignment, *found])
-        for place, offset in found.items():
-            consumer.seek(place, offset)
+        for topic_partition, offset in found.items():
+            consumer.seek(topic_partition, offset)
         self._missing.difference_update(found)
 
-    def _scout(self) -> Consumer:
+    def _new_tail_reader(self) -> Consumer:
         """Create a second consumer with the same isolation level and a very short fetch wait
         time.
         """
@@ -230,42 +239,49 @@ class _Consumption:
             **admin_arguments(self._arguments),
         )
 
-    def _go_without(self, places: list[TopicPartition], survey: Survey) -> None:
-        if places:
-            self._consumer.pause(*places)
-            self._missing.update(places)
-            _tell_gaps(survey)
+    def _skip_partitions(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
+        if topic_partitions:
+            self._consumer.pause(*topic_partitions)
+            self._missing.update(topic_partitions)
+            _print_gaps(survey)
 
     # --- group assignment
 
-    async def _assigned(self, places: list[TopicPartition]) -> None:
+    async def _assigned(self, topic_partitions: list[TopicPartition]) -> None:
         if self._ends:
-            self._missing.difference_update(places)
-            survey = self._survey.aside()
-            logs = await log_ranges(survey, places, read_committed=self._reads_committed)
+            self._missing.difference_update(topic_partitions)
+            survey = self._survey.for_optional_data()
+            logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
             self._stops |= await stops(survey, logs, self._range)
-            self._go_without([place for place in places if place not in self._stops], survey)
-        self._assigned_once = self._assigned_once or bool(places)
+            self._skip_partitions(
+                [
+                    topic_partition
+                    for topic_partition in topic_partitions
+                    if topic_partition not in self._stops
+                ],
+                survey,
+            )
+        self._assigned_once = self._assigned_once or bool(topic_partitions)
 
-    async def _revoked(self, places: list[TopicPartition]) -> None:
+    async def _revoked(self, topic_partitions: list[TopicPartition]) -> None:
         await self._commit()
-        for place in places:
+        for topic_partition in topic_partitions:
             for table in (self._stops, self._written, self._done, self._committed):
-                table.pop(place, None)
+                table.pop(topic_partition, None)
 
     async def _commit(self) -> None:
         """Commit the offsets of the flushed records. If the commit fails, print a warning."""
         new = {
-            place: offset
-            for place, offset in self._done.items()
-            if self._committed.get(place) != offset
+            topic_partition: offset
+            for topic_partition, offset in self._done.items()
+            if self._committed.get(topic_partition) != offset
         }
         if not new or not self._commits:
             return
         try:
             await self._consumer.commit(new)
         except (NotConnected, Timeout, BrokerError) as error:
-            tell(f"minikafka consume: could not commit offsets: {error}")
+            print_message(f"minikafka consume: could not commit offsets: {error}")
         else:
             self._committed |= new
 
@@ -280,7 +296,7 @@ class _Consumption:
                 self._flush()
                 if await self._is_at_end():
                     return
-                batch = await self._consumer.next_batch(_LOOK_MS)
+                batch = await self._consumer.next_batch(_POLL_MS)
             if batch is not None:
                 shown = self._write(batch)
                 progress.add(shown, batch.size_bytes)
@@ -290,7 +306,9 @@ class _Consumption:
                 self._flush()
                 await self._commit()
                 if self._missing and not self._ends:
-                    await self._take(sorted(self._missing), Survey(self._survey.admin, _AGAIN_S))
+                    await self._start_reading(
+                        sorted(self._missing), Survey(self._survey.admin, _RETRY_S)
+                    )
                 commit_at = loop.time() + commit_every_s
         self._flush()
 
@@ -299,41 +317,45 @@ class _Consumption:
         if not self._ends or not self._assigned_once:
             return False
         consumer = self._consumer
-        for place in consumer.assignment:
-            if place in self._missing:
+        for topic_partition in consumer.assignment:
+            if topic_partition in self._missing:
                 continue
-            stop = self._stops.get(place)
+            stop = self._stops.get(topic_partition)
             if stop is None:
                 return False
-            if await consumer.position(place) < stop:
-                if not await is_given_up(survey := self._survey.aside(), consumer, place):
+            if await consumer.position(topic_partition) < stop:
+                if not await has_stalled(
+                    survey := self._survey.for_optional_data(), consumer, topic_partition
+                ):
                     return False
-                self._go_without([place], survey)
+                self._skip_partitions([topic_partition], survey)
         return True
 
     def _write(self, batch: FetchedBatch) -> int:
         """Write the requested records of a batch to stdout and return how many were written."""
-        place = TopicPartition(batch.topic, batch.partition)
-        stop = self._stops.get(place)
+        topic_partition = TopicPartition(batch.topic, batch.partition)
+        stop = self._stops.get(topic_partition)
         whole = (stop is None or batch.next_offset <= stop) and (
             self._left is None or len(batch) <= self._left
         )
         if whole and self._plain is not None:
             values = batch.values()
             sys.stdout.buffer.write(b"".join([(each or b"") + self._plain for each in values]))
-            self._written[place] = batch.next_offset
+            self._written[topic_partition] = batch.next_offset
             return len(values)
-        return self._write_some(batch, place, stop)
+        return self._write_some(batch, topic_partition, stop)
 
-    def _write_some(self, batch: FetchedBatch, place: TopicPartition, stop: int | None) -> int:
+    def _write_some(
+        self, batch: FetchedBatch, topic_partition: TopicPartition, stop: int | None
+    ) -> int:
         records = batch.records()
         wanted = [each for each in records if stop is None or each.offset < stop]
         wanted = list(islice(wanted, self._left))
         sys.stdout.buffer.write(b"".join(map(self._show, wanted)))
         if self._left is not None and len(wanted) == self._left:
-            self._written[place] = wanted[-1].offset + 1
+            self._written[topic_partition] = wanted[-1].offset + 1
         else:
-            self._written[place] = (
+            self._written[topic_partition] = (
                 batch.next_offset if stop is None else min(stop, batch.next_offset)
             )
         return len(wanted)
@@ -343,9 +365,9 @@ class _Consumption:
         self._done |= self._written
 
 
-def _tell_gaps(survey: Survey) -> None:
+def _print_gaps(survey: Survey) -> None:
     for line in gap_lines(survey.gaps):
-        tell(f"minikafka consume: {line}")
+        print_message(f"minikafka consume: {line}")
 
 
 def _check(options: Namespace, wanted: Range, group: str | None) -> None:

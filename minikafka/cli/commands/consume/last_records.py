@@ -15,73 +15,81 @@ from minikafka.operations import Survey
 from minikafka.operations.topics import partition_name
 from minikafka_client import Consumer, TopicPartition
 
-_LOOK_MS: Final = 20
+_POLL_MS: Final = 20
 
 
 async def last_records_start(
-    survey: Survey, scout: Consumer, logs: Mapping[TopicPartition, range], count: int
+    survey: Survey, tail_reader: Consumer, logs: Mapping[TopicPartition, range], count: int
 ) -> dict[TopicPartition, int]:
     """Return the offset of the `count`th record from the end of each log.
 
-    If a log has fewer records, return its start offset. `scout` must be a consumer that is used for
-    nothing else. A partition that cannot be read is omitted and recorded in `survey.gaps`.
+    If a log has fewer records, return its start offset. `tail_reader` must be a consumer that is
+    used for nothing else. A partition that cannot be read is omitted and recorded in `survey.gaps`.
     """
     starts = {}
     missing = dict.fromkeys(logs, count)
     unread, width = dict(logs), count
     while unread:
-        windows = {place: log[-width:] for place, log in unread.items()}
+        windows = {topic_partition: log[-width:] for topic_partition, log in unread.items()}
         before, unread = unread, {}
-        for place, offsets in (await _read(survey, scout, windows, missing)).items():
-            missing[place] -= len(offsets)
-            if not missing[place]:
-                starts[place] = offsets[0]
-            elif rest := before[place][:-width]:
-                unread[place] = rest
+        for topic_partition, offsets in (
+            await _read(survey, tail_reader, windows, missing)
+        ).items():
+            missing[topic_partition] -= len(offsets)
+            if not missing[topic_partition]:
+                starts[topic_partition] = offsets[0]
+            elif rest := before[topic_partition][:-width]:
+                unread[topic_partition] = rest
             else:
-                starts[place] = logs[place].start
+                starts[topic_partition] = logs[topic_partition].start
         width *= 4
     return starts
 
 
 async def _read(
     survey: Survey,
-    scout: Consumer,
+    tail_reader: Consumer,
     windows: Mapping[TopicPartition, range],
     at_most: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, deque[int]]:
     """Read each partition's offset range and return the offsets of its last `at_most` records."""
-    found = {place: deque[int](maxlen=at_most[place]) for place in windows}
-    reading = {place: window.start for place, window in windows.items() if window}
-    scout.assign(reading)
+    found = {
+        topic_partition: deque[int](maxlen=at_most[topic_partition]) for topic_partition in windows
+    }
+    reading = {
+        topic_partition: window.start for topic_partition, window in windows.items() if window
+    }
+    tail_reader.assign(reading)
     while reading:
-        batch = await scout.next_batch(_LOOK_MS)
+        batch = await tail_reader.next_batch(_POLL_MS)
         looked_at = list(reading)
         if batch is not None:
-            place = TopicPartition(batch.topic, batch.partition)
-            found[place].extend(each.offset for each in batch if each.offset in windows[place])
-            looked_at = [place]
-        for place in looked_at:
-            if await is_given_up(survey, scout, place):
-                del found[place]
-            elif await scout.position(place) < windows[place].stop:
+            topic_partition = TopicPartition(batch.topic, batch.partition)
+            found[topic_partition].extend(
+                each.offset for each in batch if each.offset in windows[topic_partition]
+            )
+            looked_at = [topic_partition]
+        for topic_partition in looked_at:
+            if await has_stalled(survey, tail_reader, topic_partition):
+                del found[topic_partition]
+            elif await tail_reader.position(topic_partition) < windows[topic_partition].stop:
                 continue
-            del reading[place]
-            scout.assign(list(reading))
+            del reading[topic_partition]
+            tail_reader.assign(list(reading))
     return found
 
 
-async def is_given_up(survey: Survey, consumer: Consumer, place: TopicPartition) -> bool:
+async def has_stalled(survey: Survey, consumer: Consumer, topic_partition: TopicPartition) -> bool:
     """Return whether fetches from the partition have been failing for too long.
 
     If so, also record the partition as unavailable in `survey.gaps`.
     """
-    stall = consumer.stalls().get(place)
+    stall = consumer.stalls().get(topic_partition)
     if (
         stall is None
         or not stall.is_failure
-        or not await survey.is_in_vain(stall.duration_ms / 1000)
+        or not await survey.should_give_up(stall.duration_ms / 1000)
     ):
         return False
-    survey.miss(partition_name(place), stall.reason)
+    survey.record_gap(partition_name(topic_partition), stall.reason)
     return True

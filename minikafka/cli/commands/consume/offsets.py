@@ -41,7 +41,7 @@ class Range(NamedTuple):
     until_ms: int | None = None
 
     @property
-    def is_said(self) -> bool:
+    def has_start(self) -> bool:
         """Whether the user specified a start position."""
         return (self.word, self.offset, self.from_ms) != (None, None, None)
 
@@ -55,7 +55,7 @@ def parse_range(words: Iterable[str]) -> Range:
     for word in words:
         if word.startswith("e@") and found.until_ms is None:
             found = found._replace(until_ms=time_ms(word[2:], f"-o {word}"))
-        elif found.is_said:
+        elif found.has_start:
             raise UsageError(f"-o {word}: a start position was already given")
         elif word in _WORDS:
             found = found._replace(word=_WORDS[word])
@@ -72,12 +72,15 @@ def parse_range(words: Iterable[str]) -> Range:
 
 
 async def log_ranges(
-    survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
+    survey: Survey, topic_partitions: Iterable[TopicPartition], *, read_committed: bool
 ) -> dict[TopicPartition, range]:
     """Return the range of readable offsets for each partition whose leader responds."""
-    first = await offsets_at(survey, places, EARLIEST)
+    first = await offsets_at(survey, topic_partitions, EARLIEST)
     ends = await offsets_at(survey, first, LATEST, read_committed=read_committed)
-    return {place: range(first[place].offset, end.offset) for place, end in ends.items()}
+    return {
+        topic_partition: range(first[topic_partition].offset, end.offset)
+        for topic_partition, end in ends.items()
+    }
 
 
 async def starts(
@@ -87,8 +90,8 @@ async def starts(
 
     `reset` is "earliest" or "latest" and applies to partitions without a committed offset.
     """
-    first = {place: log.start for place, log in logs.items()}
-    end = {place: log.stop for place, log in logs.items()}
+    first = {topic_partition: log.start for topic_partition, log in logs.items()}
+    end = {topic_partition: log.stop for topic_partition, log in logs.items()}
     if wanted.word == STORED and logs:
         return (first if reset == "earliest" else end) | await consumer.committed(logs)
     if wanted.from_ms is not None:
@@ -104,13 +107,15 @@ async def stops(survey: Survey, logs: Logs, wanted: Range) -> dict[TopicPartitio
     This is the current end of the log, or the first offset at or after the time given with `-o e@`.
     """
     if wanted.until_ms is None:
-        return {place: log.stop for place, log in logs.items()}
+        return {topic_partition: log.stop for topic_partition, log in logs.items()}
     return await _at_time(survey, logs, wanted.until_ms)
 
 
 async def _at_time(survey: Survey, logs: Logs, time_ms: int) -> dict[TopicPartition, int]:
     found = await offsets_at(survey, logs, time_ms)
     return {
-        place: logs[place].stop if each.offset < 0 else min(each.offset, logs[place].stop)
-        for place, each in found.items()
+        topic_partition: logs[topic_partition].stop
+        if each.offset < 0
+        else min(each.offset, logs[topic_partition].stop)
+        for topic_partition, each in found.items()
     }

@@ -38,7 +38,7 @@ class IndexDump:
         base, log = file.base_offset, file.beside(".log")
         entries = _whole_entries(file, _OFFSET_ENTRY)
         if not entries:
-            yield _said(file, "is empty")
+            yield _index_note(file, "is empty")
             return
         if self._sanity_only:
             yield from self._sanity(file, OFFSET_ENTRY_BYTES, "Index", entries[-1][0] >= 0)
@@ -109,7 +109,7 @@ class IndexDump:
         elif not sound:
             self._findings.damage(file.path, what, "the last entry is smaller than the first")
         else:
-            yield _said(file, "passed sanity check")
+            yield _index_note(file, "passed sanity check")
 
 
 def aborted_transactions(file: LogFile, findings: Findings) -> Iterator[Entry]:
@@ -174,7 +174,7 @@ def _whole_entries(file: LogFile, entry: Struct) -> list[tuple[int, int]]:
     return list(entry.iter_unpack(content[:whole]))
 
 
-def _said(file: LogFile, what: str) -> Note:
+def _index_note(file: LogFile, what: str) -> Note:
     return Note(f"{file.path} {what}.", {"kind": "index", "says": what})
 
 

@@ -100,11 +100,11 @@ class SegmentDump:
         except CorruptRecordError as error:
             self._findings.damage(file.path, f"byte {start}", error.message)
         if left := end - start:
-            place = "the end" if end == len(file.content) else f"byte {start}"
+            location = "the end" if end == len(file.content) else f"byte {start}"
             self._findings.damage(
                 file.path, f"byte {start}", f"{left} bytes do not form a complete batch"
             )
-            text = f"Found {left} invalid bytes at {place} of {file.name}"
+            text = f"Found {left} invalid bytes at {location} of {file.name}"
             yield Note(text, {"kind": "invalid bytes", "position": start, "size": left})
 
     def _batch(

@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from minikafka.cli.commands.groups.offsets import delete_offsets, export_offsets, reset_offsets
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
-from minikafka.cli.connecting.naming import among, groups_matching
+from minikafka.cli.connecting.selection import groups_matching, select_names
 from minikafka.cli.exits import UsageError
+from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
-from minikafka.cli.terminal.question import confirm
 from minikafka.operations import GroupLag, Survey, group_lags, list_groups
 from minikafka.operations.groups import lags_of_listed
 from minikafka.wording import counted
@@ -29,7 +29,7 @@ def run(options: Namespace) -> int:
 
 async def _list(survey: Survey, options: Namespace) -> None:
     listed = {each.group_id: each for each in await list_groups(survey, options.states)}
-    found = [listed[name] for name in among(listed, options.groups, regex=options.regex)]
+    found = [listed[name] for name in select_names(listed, options.groups, regex=options.regex)]
     found = [each for each in found if not options.types or each.group_type in options.types]
     if options.json:
         names = ("group", "protocolType", "state", "type")
@@ -71,7 +71,9 @@ def _lag_json(lag: GroupLag) -> dict[str, Any]:
     topics: dict[str, int] = {}
     for each in lag.partitions:
         if each.lag is not None:
-            topics[each.place.topic] = topics.get(each.place.topic, 0) + each.lag
+            topics[each.topic_partition.topic] = (
+                topics.get(each.topic_partition.topic, 0) + each.lag
+            )
     return {
         "group": lag.group.group_id,
         "protocolType": lag.group.protocol_type,
@@ -95,7 +97,9 @@ async def _describe(survey: Survey, options: Namespace) -> None:
         else:
             headline = (group.group_id, group.state, group.protocol or None, len(group.members))
             print_table(("group", "state", "assignor", "members"), [headline])
-            print_table(_OFFSET_COLUMNS, [(*each.place, *each[1:]) for each in lag.partitions])
+            print_table(
+                _OFFSET_COLUMNS, [(*each.topic_partition, *each[1:]) for each in lag.partitions]
+            )
 
 
 def _print_members(lag: GroupLag) -> None:
@@ -143,13 +147,13 @@ def _as_json(lag: GroupLag) -> dict[str, Any]:
                 "instanceId": each.instance_id,
                 "clientId": each.client_id,
                 "host": each.client_host,
-                "partitions": [list(place) for place in each.assignment],
+                "partitions": [list(topic_partition) for topic_partition in each.assignment],
                 **tasks.get(each.member_id, {}),
             }
             for each in group.members
         ],
         "offsets": [
-            dict(zip(_OFFSET_COLUMNS, (*each.place, *each[1:]), strict=True))
+            dict(zip(_OFFSET_COLUMNS, (*each.topic_partition, *each[1:]), strict=True))
             for each in lag.partitions
         ],
     }

@@ -6,11 +6,11 @@ import sys
 from argparse import Namespace
 from functools import partial
 
-from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.partition_files import partitions_document, read_offsets
 from minikafka.cli.notation.times import date_ms
-from minikafka.cli.terminal.output import print_json, print_table, tell
+from minikafka.cli.terminal.output import print_json, print_message, print_table
 from minikafka.operations import (
     ResetTarget,
     ShiftBy,
@@ -31,16 +31,18 @@ from minikafka_client import EARLIEST, LATEST, TopicPartition
 async def reset_offsets(survey: Survey, options: Namespace) -> None:
     """Print the planned offsets of a group, and commit them if `--execute` was given."""
     target = await _target(survey, options)
-    places = await places_named(survey, options.topics) if options.topics else None
+    topic_partitions = await select_partitions(survey, options.topics) if options.topics else None
     is_share = options.type == SHARE
     try:
-        plan = await plan_reset(survey, options.group, target, places, is_share_group=is_share)
+        plan = await plan_reset(
+            survey, options.group, target, topic_partitions, is_share_group=is_share
+        )
     except NoOffsetsError as error:
         raise ToolError(f"{error} with --topic") from error
     is_executed = options.execute and not survey.gaps
     if is_executed:
         await apply_reset(survey.admin, plan)
-    rows = [(*change.place, change.before, change.after) for change in plan.changes]
+    rows = [(*change.topic_partition, change.before, change.after) for change in plan.changes]
     if options.json:
         names = ("topic", "partition", "before", "after")
         table = [dict(zip(names, row, strict=True)) for row in rows]
@@ -48,11 +50,11 @@ async def reset_offsets(survey: Survey, options: Namespace) -> None:
     else:
         print_table(("topic", "partition", "before", "after" if is_executed else "would be"), rows)
     if isinstance(target, ToOffsets):
-        for place, _, after in plan.changes:
-            if (asked := target.offsets[place]) != after:
-                tell(
+        for topic_partition, _, after in plan.changes:
+            if (asked := target.offsets[topic_partition]) != after:
+                print_message(
                     f"minikafka groups: offset {asked} is out of range for "
-                    f"{partition_name(place)}; using {after} instead"
+                    f"{partition_name(topic_partition)}; using {after} instead"
                 )
     if options.execute and not is_executed:
         # A partial reset could not be completed by a second run, because `--shift-by` would then
@@ -87,7 +89,7 @@ async def export_offsets(survey: Survey, options: Namespace) -> None:
     offsets = await _offsets_of(survey, options.group)
     if options.topics:
         offsets = {
-            p: offsets[p] for p in await places_named(survey, options.topics) if p in offsets
+            p: offsets[p] for p in await select_partitions(survey, options.topics) if p in offsets
         }
     if not offsets:
         raise ToolError(f"the group {options.group} has no committed offsets")
@@ -98,21 +100,26 @@ async def export_offsets(survey: Survey, options: Namespace) -> None:
 
 
 async def _offsets_of(survey: Survey, name: str) -> dict[TopicPartition, int]:
-    group, _ = await survey.answer(partial(describe_any_group, survey.admin, name))
-    offsets = await survey.answer(partial(stored_offsets, survey.admin, group))
+    group, _ = await survey.request(partial(describe_any_group, survey.admin, name))
+    offsets = await survey.request(partial(stored_offsets, survey.admin, group))
     return dict(sorted(offsets.items()))
 
 
 async def delete_offsets(survey: Survey, options: Namespace) -> None:
     """Delete a group's committed offsets for the given topics or partitions."""
     admin, name = survey.admin, options.group
-    places = await places_named(survey, options.topics)
-    group, _ = await survey.answer(partial(describe_any_group, admin, name))
+    topic_partitions = await select_partitions(survey, options.topics)
+    group, _ = await survey.request(partial(describe_any_group, admin, name))
     if group.protocol_type != SHARE:
-        await admin.delete_group_offsets(name, places)
+        await admin.delete_group_offsets(name, topic_partitions)
     elif any(":" in word for word in options.topics):
         raise UsageError("offsets of a share group can only be deleted for whole topics")
     else:
         await admin.delete_share_group_offsets(name, dict.fromkeys(options.topics))
     if options.json:
-        print_json({"group": name, "deleted": [list(place) for place in places]})
+        print_json(
+            {
+                "group": name,
+                "deleted": [list(topic_partition) for topic_partition in topic_partitions],
+            }
+        )

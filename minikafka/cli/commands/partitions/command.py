@@ -16,21 +16,21 @@ from minikafka.cli.commands.partitions.moving import (
     watch,
 )
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
-from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import UsageError
 from minikafka.cli.notation.partition_files import partitions_document, read_replicas
-from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table, tell
-from minikafka.cli.terminal.question import confirm
+from minikafka.cli.terminal.confirmation import confirm
+from minikafka.cli.terminal.output import joined, print_json, print_message, print_rows, print_table
 from minikafka.operations import Survey, describe_topics, partitions_of
 from minikafka.operations.elections import elect_leaders, plan_elections
 from minikafka.operations.reassignments import (
     Move,
     cancel_moves,
     list_moves,
-    look_at_replicas,
     move_progress,
     moves_to,
     plan_moves,
+    read_replica_state,
 )
 from minikafka.operations.topics import partition_name
 from minikafka.wording import counted, some_of
@@ -49,14 +49,14 @@ def run(options: Namespace) -> int:
 
 
 async def _reassign(survey: Survey, options: Namespace) -> None:
-    places, moves, under_way = await _plan(survey, options)
+    topic_partitions, moves, under_way = await _plan(survey, options)
     if options.json:
         print_json(plan_json(moves))
     else:
         print_plan(moves)
     summary = await plan_summary(survey, moves) if moves else "No replicas need to move"
     if not options.execute:
-        tell(f"{summary}.{' Add --execute to run this plan.' if moves else ''}")
+        print_message(f"{summary}.{' Add --execute to run this plan.' if moves else ''}")
         return
     fewer = sum(len(move.after) < len(move.before) for move in moves)
     if fewer:
@@ -65,17 +65,17 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
             yes=options.yes,
         )
     else:
-        tell(f"{summary}.")
+        print_message(f"{summary}.")
     moves += under_way
     await start(survey, moves, options.throttle)
     if options.no_wait:
         if options.throttle is not None:
-            tell(
+            print_message(
                 "Run `minikafka partitions moves --wait` to remove the throttle when the "
                 "reassignments have finished."
             )
     else:
-        await finish(survey, moves, places, options.throttle)
+        await finish(survey, moves, topic_partitions, options.throttle)
 
 
 async def _plan(
@@ -84,23 +84,29 @@ async def _plan(
     """Return the selected partitions, the reassignments to start, and the running reassignments
     that already match the plan.
     """
-    places: Collection[TopicPartition]
+    topic_partitions: Collection[TopicPartition]
     if options.from_file is not None:
-        places = targets = read_replicas(options.from_file)
-        now = await look_at_replicas(survey)
+        topic_partitions = targets = read_replicas(options.from_file)
+        now = await read_replica_state(survey)
         moves = moves_to(survey, now, targets)
     else:
-        named = await places_named(survey, options.topics, regex=options.regex)
-        now = await look_at_replicas(survey)
-        places = now.states.keys() if options.all else now.states.keys() & named
-        factors = {p: options.replication_factor or len(now.settled(p)) for p in sorted(places)}
+        named = await select_partitions(survey, options.topics, regex=options.regex)
+        now = await read_replica_state(survey)
+        topic_partitions = now.states.keys() if options.all else now.states.keys() & named
+        factors = {
+            p: options.replication_factor or len(now.settled(p)) for p in sorted(topic_partitions)
+        }
         brokers = options.brokers or [broker.node_id for broker in now.brokers]
         # If the user only changes the replication factor, existing replicas stay where they are.
         balance = options.brokers is not None or options.replication_factor is None
         moves = plan_moves(survey, now, factors, brokers, balance=balance)
-    changed = {move.place for move in moves}
-    fitting = [m for place, m in now.moving.items() if place in places and place not in changed]
-    return places, moves, fitting
+    changed = {move.topic_partition for move in moves}
+    fitting = [
+        m
+        for topic_partition, m in now.moving.items()
+        if topic_partition in topic_partitions and topic_partition not in changed
+    ]
+    return topic_partitions, moves, fitting
 
 
 async def _moves(survey: Survey, options: Namespace) -> None:
@@ -116,38 +122,42 @@ async def _moves(survey: Survey, options: Namespace) -> None:
         print_json(document)
         return
     if not moves:
-        tell("No reassignments are running.")
+        print_message("No reassignments are running.")
     print_table(
         ("topic", "partition", "before", "after", "bytes copied", "bytes total"),
         [
-            (*move.place, joined(move.before), joined(move.after), *sizes)
+            (*move.topic_partition, joined(move.before), joined(move.after), *sizes)
             for move, *sizes in progress
         ],
     )
 
 
 async def _cancel(survey: Survey, options: Namespace) -> None:
-    moving, places = await list_moves(survey), None
+    moving, topic_partitions = await list_moves(survey), None
     if options.topics:
-        places = await places_named(survey, options.topics, regex=options.regex)
-        moving = {place: moving[place] for place in places if place in moving}
+        topic_partitions = await select_partitions(survey, options.topics, regex=options.regex)
+        moving = {
+            topic_partition: moving[topic_partition]
+            for topic_partition in topic_partitions
+            if topic_partition in moving
+        }
     await cancel_moves(survey, moving.values())
-    await unthrottle(survey, places)
+    await unthrottle(survey, topic_partitions)
     if options.json:
         print_json(partitions_document("replicas", {p: move.before for p, move in moving.items()}))
     else:
-        rows = [(*place, joined(move.before)) for place, move in moving.items()]
+        rows = [(*topic_partition, joined(move.before)) for topic_partition, move in moving.items()]
         print_table(("topic", "partition", "replicas"), rows)
 
 
 async def _elect(survey: Survey, options: Namespace) -> None:
     if options.topics:
-        places = await places_named(survey, options.topics, regex=options.regex)
+        topic_partitions = await select_partitions(survey, options.topics, regex=options.regex)
     else:
-        places = partitions_of(await describe_topics(survey))
-    planned = await plan_elections(survey, places, unclean=options.unclean)
+        topic_partitions = partitions_of(await describe_topics(survey))
+    planned = await plan_elections(survey, topic_partitions, unclean=options.unclean)
     if options.unclean and planned:
-        names = some_of([partition_name(place) for place in planned])
+        names = some_of([partition_name(topic_partition) for topic_partition in planned])
         await confirm(
             "This elects out-of-sync replicas as leaders of "
             f"{counted(len(planned), 'partition')}. Records that these replicas lack will be lost "
@@ -155,7 +165,7 @@ async def _elect(survey: Survey, options: Namespace) -> None:
             yes=options.yes,
         )
     if not planned:
-        tell("No partition needs an election.")
+        print_message("No partition needs an election.")
     held = await elect_leaders(survey, planned, unclean=options.unclean)
     columns = {
         "topic": "topic",
@@ -163,7 +173,9 @@ async def _elect(survey: Survey, options: Namespace) -> None:
         "old leader": "before",
         "new leader": "after",
     }
-    print_rows(columns, [(*e.place, e.before, e.after) for e in held], as_json=options.json)
+    print_rows(
+        columns, [(*e.topic_partition, e.before, e.after) for e in held], as_json=options.json
+    )
 
 
 _ACTIONS: Final[dict[str, SurveyAction]] = {

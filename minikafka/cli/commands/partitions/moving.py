@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from minikafka.cli.notation.partition_files import partitions_document
-from minikafka.cli.terminal.output import joined, print_table, tell
+from minikafka.cli.terminal.output import joined, print_message, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
@@ -22,7 +22,7 @@ def plan_json(moves: Collection[Move]) -> dict[str, Any]:
 
     Each partition has an additional `before` field, which Kafka's tool ignores.
     """
-    document = partitions_document("replicas", {move.place: move.after for move in moves})
+    document = partitions_document("replicas", {move.topic_partition: move.after for move in moves})
     for entry, move in zip(document["partitions"], moves, strict=True):
         entry["before"] = move.before
     return document
@@ -32,7 +32,10 @@ def print_plan(moves: Collection[Move]) -> None:
     """Print a reassignment plan as a table."""
     print_table(
         ("topic", "partition", "before", "after", "new replicas"),
-        [(*m.place, joined(m.before), joined(m.after), joined(m.adding) or None) for m in moves],
+        [
+            (*m.topic_partition, joined(m.before), joined(m.after), joined(m.adding) or None)
+            for m in moves
+        ],
     )
 
 
@@ -40,7 +43,9 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
     """Summarize a plan, as in "3 partitions: 2 replicas to copy (1.5 MiB), 2 to delete"."""
     copied = sum(len(move.adding) for move in moves)
     deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
-    size_bytes = sum(each.total_bytes for each in await move_progress(survey.aside(), moves))
+    size_bytes = sum(
+        each.total_bytes for each in await move_progress(survey.for_optional_data(), moves)
+    )
     return (
         f"{counted(len(moves), 'partition')}: {counted(copied, 'replica')} to copy "
         f"({size_text(size_bytes)}), {deleted:,} to delete"
@@ -59,12 +64,15 @@ async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -
         await set_throttle(survey, moves, throttle)
         await start_moves(survey, moves)
     except (ClientError, asyncio.CancelledError):
-        await unthrottle(survey, [move.place for move in moves], moves)
+        await unthrottle(survey, [move.topic_partition for move in moves], moves)
         raise
 
 
 async def finish(
-    survey: Survey, moves: Collection[Move], places: Iterable[TopicPartition], throttle: int | None
+    survey: Survey,
+    moves: Collection[Move],
+    topic_partitions: Iterable[TopicPartition],
+    throttle: int | None,
 ) -> None:
     """Wait for the reassignments to finish, then remove the throttle from the given partitions.
 
@@ -74,17 +82,21 @@ async def finish(
         await watch(survey, moves)
     # A user who set no throttle may lack permission to read configs, so failures are ignored.
     if throttle is None:
-        await unthrottle(survey.aside(), places)
+        await unthrottle(survey.for_optional_data(), topic_partitions)
     else:
-        await unthrottle(survey, places, moves)
+        await unthrottle(survey, topic_partitions, moves)
 
 
 async def unthrottle(
-    survey: Survey, places: Iterable[TopicPartition] | None = None, throttled: Collection[Move] = ()
+    survey: Survey,
+    topic_partitions: Iterable[TopicPartition] | None = None,
+    throttled: Collection[Move] = (),
 ) -> None:
     """Remove replication throttles, and print a note about each throttle that remains."""
-    for line in await remove_throttles(survey, None if places is None else set(places), throttled):
-        tell(line)
+    for line in await remove_throttles(
+        survey, None if topic_partitions is None else set(topic_partitions), throttled
+    ):
+        print_message(line)
 
 
 async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
@@ -96,7 +108,7 @@ async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
 
     async def show(left: list[Move]) -> None:
         if is_shown:
-            progress = await move_progress(survey.aside(), left) if left else []
+            progress = await move_progress(survey.for_optional_data(), left) if left else []
             missing = sum(each.total_bytes - each.copied_bytes for each in progress)
             done = f"{len(moves) - len(left):,} of {counted(len(moves), 'partition')} moved"
             sys.stderr.write(f"\r{done}, {size_text(missing)} remaining\x1b[K")
@@ -104,12 +116,12 @@ async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
 
     left = list(moves)
     try:
-        left = await await_moves(survey, [move.place for move in moves], show)
+        left = await await_moves(survey, [move.topic_partition for move in moves], show)
     finally:
         if is_shown:
             sys.stderr.write("\n")
         if left:
-            tell(
+            print_message(
                 "The reassignments are still running. Run `minikafka partitions moves --wait` to "
                 "wait for them and remove their throttle, or `minikafka partitions cancel` to "
                 "cancel them."

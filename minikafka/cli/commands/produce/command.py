@@ -18,7 +18,7 @@ from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_input, parse_header
-from minikafka.cli.terminal.output import tell
+from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.records.json_records import Line, parse_record
@@ -26,7 +26,7 @@ from minikafka_client import BufferFull, ClientError, Producer
 
 Parse = Callable[[bytes], Line]
 
-_AT_THE_END_MS: Final = 5_000
+_FLUSH_TIMEOUT_MS: Final = 5_000
 """How long to wait for buffered records to be sent after the process receives a signal."""
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
@@ -73,7 +73,7 @@ class _Production:
                 await producer.flush()
                 raise
             except asyncio.CancelledError:
-                await producer.flush(_AT_THE_END_MS)
+                await producer.flush(_FLUSH_TIMEOUT_MS)
                 raise
             await producer.flush()
         progress.end()
@@ -117,7 +117,7 @@ class _Production:
     def _warn(self, text: str) -> None:
         if text not in self._warned:
             self._warned.add(text)
-            tell(f"minikafka produce: warning: {text}")
+            print_message(f"minikafka produce: warning: {text}")
 
     def _record(self, part: bytes) -> Line:
         self._line += 1

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka.cli.commands.storage.feature_lookup import feature_dependencies, version_mapping
-from minikafka.cli.commands.storage.first_credentials import first_credentials
-from minikafka.cli.commands.storage.first_features import check_kraft_version, first_levels
+from minikafka.cli.commands.storage.initial_credentials import initial_credentials
+from minikafka.cli.commands.storage.initial_features import check_kraft_version, initial_levels
 from minikafka.cli.commands.storage.releases import release_name
 from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
@@ -110,13 +110,13 @@ def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
 def _format(settings: BrokerSettings, options: Namespace) -> int:
     if not options.cluster_id.strip() or "\n" in options.cluster_id:
         raise UsageError("--cluster-id must be a non-empty, single-line id")
-    levels = first_levels(options.release_version, options.features)
+    levels = initial_levels(options.release_version, options.features)
     dynamic = options.standalone or options.initial_controllers or options.no_initial_controllers
     _check_quorum(settings, options)
     check_kraft_version(levels, dynamic=bool(dynamic))
-    first = _Beginning(
+    first = _InitialMetadata(
         levels,
-        first_credentials(options.credentials, levels[METADATA_VERSION], random_source()),
+        initial_credentials(options.credentials, levels[METADATA_VERSION], random_source()),
         _initial_voters(settings, options.initial_controllers),
     )
     disk = LocalDisk()
@@ -126,7 +126,7 @@ def _format(settings: BrokerSettings, options: Namespace) -> int:
         disk.close()
 
 
-class _Beginning(NamedTuple):
+class _InitialMetadata(NamedTuple):
     """The initial metadata of a new cluster, as given by the command-line options."""
 
     levels: dict[str, int]
@@ -146,7 +146,7 @@ class _Beginning(NamedTuple):
 
 
 def _format_directories(
-    settings: BrokerSettings, options: Namespace, first: _Beginning, disk: LocalDisk
+    settings: BrokerSettings, options: Namespace, first: _InitialMetadata, disk: LocalDisk
 ) -> int:
     metadata_directory, paths = _directories(settings)
     fresh = [path for path in paths if not _is_formatted(settings, options, disk, path)]

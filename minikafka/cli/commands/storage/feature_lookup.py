@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.cli.commands.storage.releases import features_begun_with, release_level, release_name
+from minikafka.cli.commands.storage.releases import default_features, release_level, release_name
 from minikafka.cli.exits import ToolError
 from minikafka.server.metadata.features import (
     ELIGIBLE_LEADER_REPLICAS,
@@ -26,7 +26,7 @@ def version_mapping(release: str | None) -> Iterator[str]:
     """
     level = SUPPORTED[METADATA_VERSION][1] if release is None else release_level(release)
     yield f"{METADATA_VERSION}={level} ({release or release_name(level)})"
-    for name, found in features_begun_with(level).items():
+    for name, found in default_features(level).items():
         yield f"{name}={found}"
 
 

@@ -22,7 +22,7 @@ _RELEASES: Final = (
 )
 """Kafka's names for the levels of metadata.version, starting at level 7."""
 
-_BEGUN_WITH: Final = (
+_DEFAULT_FEATURES: Final = (
     (KRAFT_VERSION, 1, 21),
     (TRANSACTION_VERSION, 2, 24),
     (GROUP_VERSION, 1, 22),
@@ -56,6 +56,8 @@ def release_level(release: str) -> int:
     return _LOWEST + found[-1]
 
 
-def features_begun_with(metadata_version: int) -> dict[str, int]:
+def default_features(metadata_version: int) -> dict[str, int]:
     """Return the feature levels of a new Apache Kafka cluster, excluding metadata.version."""
-    return {name: level if metadata_version >= since else 0 for name, level, since in _BEGUN_WITH}
+    return {
+        name: level if metadata_version >= since else 0 for name, level, since in _DEFAULT_FEATURES
+    }

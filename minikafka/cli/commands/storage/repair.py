@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from minikafka.cli.exits import FAILED, OK, ToolError
+from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json
-from minikafka.cli.terminal.question import is_agreed, is_somebody_there
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
@@ -48,9 +48,9 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
                 raise ToolError(f"{log_directory} is in use; stop the node first") from None
             found += _examine(disk, log_directory, names)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
-        told = sys.stderr if options.json else sys.stdout
-        told.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
-        told.flush()
+        output = sys.stderr if options.json else sys.stdout
+        output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
+        output.flush()
         is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
         if is_repaired:
             wall_ms = WallClock().now_ms()
@@ -131,6 +131,6 @@ def _lines(loss: dict[str, Any]) -> Iterator[str]:
 
 
 def _is_wanted(options: Namespace) -> bool:
-    if options.yes or not is_somebody_there():
+    if options.yes or not is_interactive():
         return True
-    return asyncio.run(is_agreed("Skip these offsets permanently?"))
+    return asyncio.run(ask_yes_no("Skip these offsets permanently?"))

@@ -11,12 +11,12 @@ from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.connecting.naming import among, matching, topics_named
+from minikafka.cli.connecting.selection import matching, select_names, select_topics
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
+from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
-from minikafka.cli.terminal.question import confirm
 from minikafka.operations import (
     Survey,
     describe_topics,
@@ -59,7 +59,7 @@ def run(options: Namespace) -> int:
 
 async def _list(survey: Survey, options: Namespace) -> None:
     there = await survey.admin.list_topics(internal=options.internal, timeout_ms=survey.timeout_ms)
-    names = among(there, options.topics, regex=options.regex)
+    names = select_names(there, options.topics, regex=options.regex)
     if options.json:
         print_json(names)
     else:
@@ -67,7 +67,7 @@ async def _list(survey: Survey, options: Namespace) -> None:
 
 
 async def _describe(survey: Survey, options: Namespace) -> None:
-    names = await topics_named(survey, options.topics, regex=options.regex)
+    names = await select_topics(survey, options.topics, regex=options.regex)
     found = await describe_topics(survey, names)
     configs = await survey.each(found, "configs of {}".format, partial(_changed_configs, survey))
     if options.json:
@@ -174,7 +174,7 @@ async def _delete(survey: Survey, options: Namespace) -> None:
     if options.regex and options.if_exists:
         names = matching(await admin.list_topics(), names)
     elif options.regex:
-        names = await topics_named(survey, names, regex=True)
+        names = await select_topics(survey, names, regex=True)
     if options.regex and names:
         what = (
             f"This deletes {counted(len(names), 'topic')}, including all records: "
@@ -206,14 +206,20 @@ async def _alter(survey: Survey, options: Namespace) -> None:
 async def _offsets(survey: Survey, options: Namespace) -> None:
     time = options.time
     stamp = _TIMES[time] if time in _TIMES else time_ms(time, "--time")
-    names = await topics_named(survey, options.topics, regex=options.regex)
-    places = partitions_of(await describe_topics(survey, names))
-    found = await offsets_at(survey, places, stamp)
+    names = await select_topics(survey, options.topics, regex=options.regex)
+    topic_partitions = partitions_of(await describe_topics(survey, names))
+    found = await offsets_at(survey, topic_partitions, stamp)
     rows = []
-    for place in places:
-        offset, timestamp_ms = found[place][:2] if place in found else (None, None)
+    for topic_partition in topic_partitions:
+        offset, timestamp_ms = (
+            found[topic_partition][:2] if topic_partition in found else (None, None)
+        )
         rows.append(
-            (*place, offset, None if timestamp_ms == -1 and not options.json else timestamp_ms)
+            (
+                *topic_partition,
+                offset,
+                None if timestamp_ms == -1 and not options.json else timestamp_ms,
+            )
         )
     titles = ("topic", "partition", "offset", "timestamp")
     print_rows(dict(zip(titles, titles, strict=True)), rows, as_json=options.json)
@@ -223,7 +229,7 @@ async def _sizes(survey: Survey, options: Namespace) -> None:
     sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
     if not options.regex:
         await describe_topics(survey, options.topics)  # This call reports topics that do not exist.
-    rows = [sizes[name] for name in among(sizes, options.topics, regex=options.regex)]
+    rows = [sizes[name] for name in select_names(sizes, options.topics, regex=options.regex)]
     if options.json:
         names = ("topic", "size", "oneCopySize", "partitions", "replicas")
         print_json([dict(zip(names, row, strict=True)) for row in rows])

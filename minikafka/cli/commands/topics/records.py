@@ -9,12 +9,12 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Final
 
-from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.partition_files import read_offsets
 from minikafka.cli.notation.times import time_ms
+from minikafka.cli.terminal.confirmation import ask_yes_no, confirm, is_interactive
 from minikafka.cli.terminal.output import print_rows
-from minikafka.cli.terminal.question import confirm, is_agreed, is_somebody_there
 from minikafka.operations import Survey, offsets_at
 from minikafka.operations.topics import first_offsets_from, leaders_of, partition_name
 from minikafka.wording import counted, some_of
@@ -31,13 +31,19 @@ async def delete_records(survey: Survey, options: Namespace) -> None:
     """Delete records from each partition whose leader responds, and print the new start offsets."""
     before = await _offsets(survey, options)
 
-    async def delete(place: TopicPartition, timeout_ms: float) -> int:
-        starts = await survey.admin.delete_records({place: before[place]}, timeout_ms=timeout_ms)
-        return starts[place]
+    async def delete(topic_partition: TopicPartition, timeout_ms: float) -> int:
+        starts = await survey.admin.delete_records(
+            {topic_partition: before[topic_partition]}, timeout_ms=timeout_ms
+        )
+        return starts[topic_partition]
 
     leaders = await leaders_of(survey, before)
     starts = await survey.each(leaders, partition_name, delete, leaders.get)
-    print_rows(_COLUMNS, [(*place, start) for place, start in starts.items()], as_json=options.json)
+    print_rows(
+        _COLUMNS,
+        [(*topic_partition, start) for topic_partition, start in starts.items()],
+        as_json=options.json,
+    )
 
 
 async def _offsets(survey: Survey, options: Namespace) -> Offsets:
@@ -51,16 +57,16 @@ async def _offsets(survey: Survey, options: Namespace) -> Offsets:
     if options.topic is None:
         raise UsageError("specify a TOPIC or --from-file")
     suffix = "" if options.partition is None else f":{options.partition}"
-    places = await places_named(survey, [options.topic + suffix])
+    topic_partitions = await select_partitions(survey, [options.topic + suffix])
     if options.before is None:
-        everything = dict.fromkeys(places, _ALL_RECORDS)
-        if not options.yes and is_somebody_there() and not await _may_empty(survey, everything):
+        everything = dict.fromkeys(topic_partitions, _ALL_RECORDS)
+        if not options.yes and is_interactive() and not await _may_empty(survey, everything):
             raise ToolError("nothing was deleted")
         return everything
     if re.fullmatch(r"[-+]?\d+", options.before):
-        return dict.fromkeys(places, int(options.before))
+        return dict.fromkeys(topic_partitions, int(options.before))
     before_ms = time_ms(options.before.removeprefix("@"), "--before")
-    found = await first_offsets_from(survey, places, before_ms)
+    found = await first_offsets_from(survey, topic_partitions, before_ms)
     return await _confirmed(survey, found, yes=options.yes)
 
 
@@ -70,17 +76,19 @@ async def _confirmed(survey: Survey, before: Offsets, *, yes: bool) -> Offsets:
     Return only the partitions whose records could be counted.
     """
     counts = await _counts(survey, before)
-    if losing := [f"{partition_name(place)} ({n:,})" for place, n in counts.items() if n]:
+    if losing := [
+        f"{partition_name(topic_partition)} ({n:,})" for topic_partition, n in counts.items() if n
+    ]:
         total = counted(sum(counts.values()), "record")
         await confirm(f"This deletes about {total}: {some_of(losing)}.", yes=yes)
-    return {place: before[place] for place in counts}
+    return {topic_partition: before[topic_partition] for topic_partition in counts}
 
 
 async def _may_empty(survey: Survey, everything: Offsets) -> bool:
     count = sum((await _counts(survey, everything)).values())
     (topic, partition), *others = everything
     which = f"{len(everything)} partitions" if others else f"partition {partition}"
-    return await is_agreed(
+    return await ask_yes_no(
         f"This deletes about {count:,} records, which is every record in {which} of {topic}. "
         "Continue?"
     )
@@ -94,7 +102,9 @@ async def _counts(survey: Survey, before: Offsets) -> dict[TopicPartition, int]:
     """
     starts = await offsets_at(survey, before, EARLIEST)
     counts = {}
-    for place, end in (await offsets_at(survey, starts, LATEST)).items():
-        offset = end.offset if before[place] == _ALL_RECORDS else before[place]
-        counts[place] = max(0, offset - starts[place].offset) if offset <= end.offset else 0
+    for topic_partition, end in (await offsets_at(survey, starts, LATEST)).items():
+        offset = end.offset if before[topic_partition] == _ALL_RECORDS else before[topic_partition]
+        counts[topic_partition] = (
+            max(0, offset - starts[topic_partition].offset) if offset <= end.offset else 0
+        )
     return counts

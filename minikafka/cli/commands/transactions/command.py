@@ -8,7 +8,7 @@ from argparse import Namespace
 from typing import Any, Final
 
 from minikafka.cli.connecting.administration import SurveyAction, run_survey
-from minikafka.cli.connecting.naming import places_named
+from minikafka.cli.connecting.selection import select_partitions
 from minikafka.cli.exits import ToolError
 from minikafka.cli.terminal.output import by_topic_text, print_json, print_table
 from minikafka.operations import Survey
@@ -72,7 +72,7 @@ def _as_json(transaction: TransactionDescription, now_ms: int) -> dict[str, Any]
         "producerEpoch": transaction.producer_epoch,
         "timeoutMs": transaction.timeout_ms,
         "openForMs": _duration_ms(transaction, now_ms),
-        "partitions": [list(place) for place in transaction.partitions],
+        "partitions": [list(topic_partition) for topic_partition in transaction.partitions],
     }
 
 
@@ -82,14 +82,16 @@ def _as_json(transaction: TransactionDescription, now_ms: int) -> dict[str, Any]
 async def _find_hanging(survey: Survey, options: Namespace) -> None:
     topics = options.topics or await survey.admin.list_topics(internal=True)
     now_ms = WallClock().now_ms()
-    places = await places_named(survey, topics)
+    topic_partitions = await select_partitions(survey, topics)
     rows = [
         (
-            *place,
+            *topic_partition,
             *(producer.producer_id, producer.epoch, producer.transaction_start_offset),
             now_ms - producer.last_timestamp_ms,
         )
-        for place, producer in await find_hanging(survey, places, now_ms - options.longer_than)
+        for topic_partition, producer in await find_hanging(
+            survey, topic_partitions, now_ms - options.longer_than
+        )
     ]
     if options.json:
         names = ("topic", "partition", "producerId", "producerEpoch", "startOffset", "silentForMs")
@@ -100,25 +102,34 @@ async def _find_hanging(survey: Survey, options: Namespace) -> None:
 
 
 async def _abort(survey: Survey, options: Namespace) -> None:
-    place, offset = TopicPartition(options.topic, options.partition), options.start_offset
-    producer = await _producer_at(survey, place, offset)
+    topic_partition, offset = TopicPartition(options.topic, options.partition), options.start_offset
+    producer = await _producer_at(survey, topic_partition, offset)
     await survey.admin.abort_transaction(
-        place,
+        topic_partition,
         producer_id=producer.producer_id,
         producer_epoch=producer.epoch,
         coordinator_epoch=max(0, producer.coordinator_epoch),
     )
     if options.json:
-        print_json({"topic": place.topic, "partition": place.partition, "startOffset": offset})
+        print_json(
+            {
+                "topic": topic_partition.topic,
+                "partition": topic_partition.partition,
+                "startOffset": offset,
+            }
+        )
 
 
-async def _producer_at(survey: Survey, place: TopicPartition, offset: int) -> ProducerDescription:
+async def _producer_at(
+    survey: Survey, topic_partition: TopicPartition, offset: int
+) -> ProducerDescription:
     describe = survey.admin.describe_producers
-    for producer in await survey.answer(lambda ms: describe(place, timeout_ms=ms)):
+    for producer in await survey.request(lambda ms: describe(topic_partition, timeout_ms=ms)):
         if producer.transaction_start_offset == offset:
             return producer
     raise ToolError(
-        f"{place.topic}-{place.partition} has no open transaction that starts at offset {offset}"
+        f"{topic_partition.topic}-{topic_partition.partition} has no open transaction that starts "
+        f"at offset {offset}"
     )
 
 

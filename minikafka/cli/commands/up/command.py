@@ -38,7 +38,7 @@ _PORTS: Final = (12_000, 32_000)
 _DEFAULT_PORTS: Final = range(9092, 10_000, 100)
 
 
-class Planned(NamedTuple):
+class PlannedBroker(NamedTuple):
     """The node id and the ports of a broker that `minikafka up` will start."""
 
     node_id: int
@@ -77,13 +77,13 @@ def run(options: Namespace) -> int:
             has_console=options.console,
             console_port=options.console_port,
         )
-    with ExitStack() as until_the_end:
+    with ExitStack() as cleanup:
         directory = options.data or DATA_DIRECTORY
         if is_temporary:
-            directory = until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
-        place = Path(directory).absolute()
+            directory = cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
+        data_directory = Path(directory).absolute()
         brokers = with_metrics(plan(options.brokers, port), options)
-        lay_out(place, brokers, shared_settings(brokers, options))
+        prepare_directory(data_directory, brokers, shared_settings(brokers, options))
         for node_id, *_, metrics_port in brokers:
             if metrics_port is not None:
                 sys.stderr.write(
@@ -91,9 +91,11 @@ def run(options: Namespace) -> int:
                 )
         if options.console:
             bootstrap = ",".join(f"{HOST}:{broker.port}" for broker in brokers)
-            url = until_the_end.enter_context(running_console(bootstrap, options.console_port))
+            url = cleanup.enter_context(running_console(bootstrap, options.console_port))
             print(f"minikafka: the console is at {url}", flush=True)
-        return Supervisor([_command(place, broker) for broker in brokers], str(place)).run(parent)
+        return Supervisor(
+            [_command(data_directory, broker) for broker in brokers], str(data_directory)
+        ).run(parent)
 
 
 def _complete(options: Namespace) -> None:
@@ -108,19 +110,19 @@ def _complete(options: Namespace) -> None:
         options.console_port = 0
 
 
-def plan(count: int, port: int) -> list[Planned]:
+def plan(count: int, port: int) -> list[PlannedBroker]:
     """Assign node ids from 1 and consecutive ports from `port`. If `port` is 0, use free ports."""
     if port == 0:
         free = _free_ports(2 * count)
-        return [Planned(n + 1, free[n], free[count + n]) for n in range(count)]
+        return [PlannedBroker(n + 1, free[n], free[count + n]) for n in range(count)]
     if not 0 < port <= 65_535 - _CONTROLLERS_ABOVE - count:
         raise UsageError(
             f"--port must be between 1 and {65_535 - _CONTROLLERS_ABOVE - count}, not {port}"
         )
-    return [Planned(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
+    return [PlannedBroker(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
 
 
-def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
+def with_metrics(brokers: list[PlannedBroker], options: Namespace) -> list[PlannedBroker]:
     """Return the brokers with metrics ports assigned, if metrics are enabled.
 
     The ports are consecutive from `--metrics-port` or the equivalent setting. If that is 0, free
@@ -181,7 +183,7 @@ def _free_ports(count: int) -> list[int]:
         return ports
 
 
-def shared_settings(brokers: list[Planned], options: Namespace) -> dict[str, str]:
+def shared_settings(brokers: list[PlannedBroker], options: Namespace) -> dict[str, str]:
     """Return the settings common to all brokers. Values from `--override` take precedence."""
     voters = brokers[: voter_count(len(brokers))]
     settings = {
@@ -206,7 +208,9 @@ def _overrides(options: Namespace) -> dict[str, str]:
     return settings
 
 
-def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> None:
+def prepare_directory(
+    directory: Path, brokers: list[PlannedBroker], shared: dict[str, str]
+) -> None:
     """Write each broker's properties file and format any new log directories."""
     directory.mkdir(parents=True, exist_ok=True)
     disk, random = LocalDisk(), random_source()
@@ -269,7 +273,7 @@ def _properties_of(directory: Path, node_id: int) -> Path:
     return directory / f"broker-{node_id}.properties"
 
 
-def _own_settings(broker: Planned, data: Path, *, is_voter: bool) -> dict[str, str]:
+def _own_settings(broker: PlannedBroker, data: Path, *, is_voter: bool) -> dict[str, str]:
     listeners = f"PLAINTEXT://{HOST}:{broker.port}"
     if is_voter:
         listeners += f",CONTROLLER://{HOST}:{broker.controller_port}"
@@ -282,7 +286,7 @@ def _own_settings(broker: Planned, data: Path, *, is_voter: bool) -> dict[str, s
     }
 
 
-def _command(directory: Path, broker: Planned) -> Supervised:
+def _command(directory: Path, broker: PlannedBroker) -> Supervised:
     properties = _properties_of(directory, broker.node_id)
     words = [sys.executable, "-m", "minikafka.broker", str(properties), "--banner"]
     output = directory / f"broker-{broker.node_id}.log"

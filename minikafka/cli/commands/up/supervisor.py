@@ -57,13 +57,13 @@ class Supervised:
         self.ready = False
 
     @property
-    def said(self) -> int:
+    def stdout_fd(self) -> int:
         """The file descriptor from which the broker's stdout can be read."""
         assert self.process is not None
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
 
-    def buried(self) -> int | None:
+    def reap(self) -> int | None:
         """If the process has exited, release it and return its exit status.
 
         Otherwise return None.
@@ -84,9 +84,9 @@ class Supervised:
 class Supervisor:
     """Runs a set of broker processes and restarts those that exit."""
 
-    def __init__(self, brokers: Sequence[Supervised], place: str) -> None:
+    def __init__(self, brokers: Sequence[Supervised], data_directory: str) -> None:
         self._brokers = list(brokers)
-        self._place = place
+        self._data_directory = data_directory
         self._stopping = False
         self._code = OK
         self._announced = False
@@ -103,7 +103,7 @@ class Supervisor:
     async def _run(self, parent: int | None) -> int:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
-        self._loop.add_signal_handler(signal.SIGCHLD, self._on_death)
+        self._loop.add_signal_handler(signal.SIGCHLD, self._on_child_exit)
         for number in stop_signals():
             self._loop.add_signal_handler(number, self._on_signal, number)
         for broker in self._brokers:
@@ -121,7 +121,7 @@ class Supervisor:
             return
         broker.start()
         broker.started_s = self._loop.time()
-        self._loop.add_reader(broker.said, self._on_output, broker, broker.said)
+        self._loop.add_reader(broker.stdout_fd, self._on_output, broker, broker.stdout_fd)
 
     def _on_output(self, broker: Supervised, descriptor: int) -> None:
         if not os.read(descriptor, 65_536):
@@ -131,7 +131,7 @@ class Supervisor:
             return  # Ignore the remaining lines of the banner.
         broker.ready = True
         if broker.was_ready and self._announced:
-            self._tell(f"broker {broker.node_id} is back")
+            self._log(f"broker {broker.node_id} is back")
         broker.was_ready = True
         if not self._announced and all(each.ready for each in self._brokers):
             self._announced = True
@@ -139,39 +139,40 @@ class Supervisor:
             count = len(self._brokers)
             what = f"{count} brokers listen" if count > 1 else "1 broker listens"
             sys.stdout.write(
-                f"minikafka: {what} on {addresses}; data in {self._place}. Ctrl-C stops all.\n"
+                f"minikafka: {what} on {addresses}; data in {self._data_directory}. Ctrl-C stops "
+                "all.\n"
             )
             sys.stdout.flush()
 
-    def _on_death(self) -> None:
+    def _on_child_exit(self) -> None:
         for broker in self._brokers:
             if broker.process is None:
                 continue
-            descriptor = broker.said
+            descriptor = broker.stdout_fd
             pid = broker.process.pid
             # The reader may still be registered, because it may not have seen end-of-file yet.
             if broker.process.poll() is not None:
                 self._loop.remove_reader(descriptor)
-                code = broker.buried()
+                code = broker.reap()
                 assert code is not None
-                self._died(broker, pid, code)
+                self._handle_exit(broker, pid, code)
         if self._stopping and all(broker.process is None for broker in self._brokers):
             self._end()
 
-    def _died(self, broker: Supervised, pid: int, code: int) -> None:
+    def _handle_exit(self, broker: Supervised, pid: int, code: int) -> None:
         if self._stopping:
             return
         how = f"was killed by {_signal_name(-code)}" if code < 0 else f"exited with status {code}"
         who = f"broker {broker.node_id} (pid {pid}) {how}"
         if code == _WRONG_SETTINGS or not broker.was_ready:
-            self._tell(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
+            self._log(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
             self._code = USAGE if code == _WRONG_SETTINGS else FAILED
             self._stop()
             return
         lived_s = self._loop.time() - broker.started_s
         if lived_s >= _STEADY_S:
             broker.delay_s = 0.0
-        self._tell(f"{who}; restarting" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
+        self._log(f"{who}; restarting" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
         self._loop.call_later(broker.delay_s, self._start, broker)
         broker.delay_s = min(max(_FIRST_DELAY_S, broker.delay_s * 2), _LONGEST_DELAY_S)
 
@@ -200,7 +201,7 @@ class Supervisor:
         if not self._ended.done():
             self._ended.set_result(None)
 
-    def _tell(self, what: str) -> None:
+    def _log(self, what: str) -> None:
         self._messages.write(f"minikafka up: {what}\n".encode(errors="backslashreplace"))
 
 

@@ -38,11 +38,13 @@ class _Ownership:
         shares = [list(self.owners.values()).count(each) for each in set(self.owners.values())]
         return shares == [_PARTITIONS // member_count] * member_count
 
-    async def assigned(self, member: str, places: list[TopicPartition]) -> None:
-        self.owners.update({place.partition: member for place in places})
+    async def assigned(self, member: str, topic_partitions: list[TopicPartition]) -> None:
+        self.owners.update(
+            {topic_partition.partition: member for topic_partition in topic_partitions}
+        )
 
-    async def taken(self, member: str, places: list[TopicPartition]) -> None:
-        for _, number in places:
+    async def taken(self, member: str, topic_partitions: list[TopicPartition]) -> None:
+        for _, number in topic_partitions:
             self.revoked.add(number)
             if self.owners.get(number) == member:
                 del self.owners[number]
@@ -89,19 +91,19 @@ async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
 
 async def _play(stage: Stage) -> Steps:
     await stage.create_topic([[stage.controller]] * _PARTITIONS, min_in_sync=1)
-    told = Step(
+    step = Step(
         "Three members, six partitions",
         f"The consumers A, B and C form a group and read two partitions each. When {_LEAVER} "
         "leaves, a rebalance must move its two partitions. What happens to the other four "
         "depends on the assignor. We will try each assignor with a new group.",
     )
     for assignor, how in _ASSIGNORS.items():
-        yield told._replace(next=f"Remove {_LEAVER} with the {assignor} assignor")
+        yield step._replace(next=f"Remove {_LEAVER} with the {assignor} assignor")
         paused, moved = await _leave(stage, assignor)
         counts = f"{paused or 'none'} paused and {moved or 'none'} moved"
         outcome = f"Of the four partitions that B and C were reading, {counts}."
-        told = Step(assignor, f"{outcome} {how}")
-    yield told
+        step = Step(assignor, f"{outcome} {how}")
+    yield step
 
 
 MEMBER_LEAVES: Final = Scene(

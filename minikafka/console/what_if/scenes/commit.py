@@ -17,7 +17,7 @@ async def _play(stage: Stage) -> Steps:
     )
     await stage.create_topic([[leader, *followers]], min_in_sync=2)
     producer = await clients.producer("all")
-    await clients.read_letters()
+    await clients.start_reader()
     yield Step(
         "One partition, several copies",
         "We created a topic with one partition. Each row of cells is one replica of that "
@@ -29,17 +29,17 @@ async def _play(stage: Stage) -> Steps:
     # A follower that is blocked for several seconds leaves the ISR. So run all steps now and keep
     # snapshots to show later.
     for follower in followers:
-        await stage.damage.hold(leader, follower)
-    (letter,) = clients.send(producer, "all", "hello")
+        await stage.faults.block_link(leader, follower)
+    (tracked,) = clients.send(producer, "all", "hello")
     await stage.until_log_end(1, leader)
     appended, copied = await stage.still(), []
     for follower in followers[:-1]:
-        await stage.damage.heal((leader, follower))
+        await stage.faults.heal((leader, follower))
         await stage.until_log_end(1, follower)
         copied.append(await stage.still())
-    await stage.damage.heal((leader, followers[-1]))
+    await stage.faults.heal((leader, followers[-1]))
     await stage.until(
-        "the record is acknowledged", lambda: letter.state != "waiting" and letter.is_read
+        "the record is acknowledged", lambda: tracked.state != "waiting" and tracked.is_read
     )
 
     yield Step(

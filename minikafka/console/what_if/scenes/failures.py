@@ -42,7 +42,7 @@ async def _broker_dies(stage: Stage) -> Steps:
         "partitions with acks=all, and a consumer reads them.",
         f"Kill broker {victim}",
     )
-    await stage.harm(victim, "kill")
+    await stage.inject_fault(victim, "kill")
     await stage.until(
         "another broker is the leader", lambda: stage.partition(led).leader not in (victim, -1)
     )
@@ -57,7 +57,7 @@ async def _broker_dies(stage: Stage) -> Steps:
         "those of a dead broker.",
         f"Restart broker {victim}",
     )
-    await stage.bring_back(victim)
+    await stage.restore(victim)
     await stage.until(
         "the broker is in sync", lambda: all(victim in stage.partition(n).isr for n in held)
     )
@@ -90,7 +90,7 @@ async def _controller_dies(stage: Stage) -> Steps:
         "producers and consumers connect directly to the leaders.",
         "Kill the controller",
     )
-    await stage.harm(old, "kill")
+    await stage.inject_fault(old, "kill")
     await stage.until(
         "another controller is elected", lambda: stage.seen.quorum and old not in stage.seen.live
     )
@@ -106,7 +106,7 @@ async def _controller_dies(stage: Stage) -> Steps:
         "majority, and failed leaders could not be replaced.",
         f"Restart broker {old}",
     )
-    await stage.bring_back(old)
+    await stage.restore(old)
     await stage.until("the broker is unfenced", lambda: old in stage.seen.live)
     yield Step(
         "The old controller returns as a voter",

@@ -6,15 +6,15 @@ result.
 
 from typing import Final
 
-from minikafka.console.what_if.clients import Letter
+from minikafka.console.what_if.clients import TrackedRecord
 from minikafka.console.what_if.script import Scene, Step, Steps, brokers, listed
 from minikafka.console.what_if.stage import Stage
 
 
-async def _until_answered(stage: Stage, letters: list[Letter]) -> None:
+async def _until_answered(stage: Stage, tracked_records: list[TrackedRecord]) -> None:
     await stage.until(
         "the producer has received its responses",
-        lambda: all(s.state != "waiting" for s in letters),
+        lambda: all(s.state != "waiting" for s in tracked_records),
     )
 
 
@@ -26,9 +26,9 @@ async def _acks(stage: Stage) -> Steps:
     leader, *followers = stage.others[:3]
     clients, links = stage.clients, [(leader, follower) for follower in followers]
     await stage.create_topic([[leader, *followers]], min_in_sync=len(followers))
-    hasty, careful = await clients.producer(1), await clients.producer("all")
-    await _until_answered(stage, clients.send(hasty, 1, "A"))
-    await _until_answered(stage, clients.send(careful, "all", "B"))
+    acks_one, acks_all = await clients.producer(1), await clients.producer("all")
+    await _until_answered(stage, clients.send(acks_one, 1, "A"))
+    await _until_answered(stage, clients.send(acks_all, "all", "B"))
     yield Step(
         "Two producers",
         "One producer sends with acks=1 and the other with acks=all. Each has written a record "
@@ -39,14 +39,14 @@ async def _acks(stage: Stage) -> Steps:
     )
 
     for link in links:
-        await stage.damage.hold(*link)
-    await _until_answered(stage, clients.send(hasty, 1, "C", "D"))
-    waiting = clients.send(careful, "all", "E")
+        await stage.faults.block_link(*link)
+    await _until_answered(stage, clients.send(acks_one, 1, "C", "D"))
+    waiting = clients.send(acks_all, "all", "E")
     await stage.until_log_end(5, leader)
     before = await stage.still()
-    await stage.harm(leader, "kill")
+    await stage.inject_fault(leader, "kill")
     await stage.until("another broker is the leader", lambda: stage.partition().leader in followers)
-    await stage.damage.heal(*links)
+    await stage.faults.heal(*links)
     await _until_answered(stage, waiting)
     yield Step(
         "Just before the leader died",
@@ -65,7 +65,7 @@ async def _acks(stage: Stage) -> Steps:
         "about the loss because we read the log.",
         f"Restart broker {leader}",
     )
-    await stage.bring_back(leader)
+    await stage.restore(leader)
     await stage.until_log_end(3, leader)
     yield Step(
         "The last copy is deleted",
@@ -80,27 +80,27 @@ async def _min_isr(stage: Stage) -> Steps:
     leader, clients = stage.controller, stage.clients
     followers = [*[node for node in stage.others if node not in stage.voters][:1], stage.others[0]]
     await stage.create_topic([[leader, *followers]], min_in_sync=2)
-    hasty, careful = await clients.producer(1), await clients.producer("all")
+    acks_one, acks_all = await clients.producer(1), await clients.producer("all")
     impatient = await clients.producer("all", delivery_timeout_ms=2500)
-    await clients.read_letters()
-    await _until_answered(stage, clients.send(careful, "all", "A"))
-    told = Step(
+    await clients.start_reader()
+    await _until_answered(stage, clients.send(acks_all, "all", "A"))
+    step = Step(
         "All replicas are in sync",
         "With acks=all, the leader waits for the replicas in the ISR, and the ISR shrinks when "
         'followers fail. If only the leader is left, "all" means a single copy. This topic '
         "prevents that with min.insync.replicas=2.",
     )
     for follower in followers:
-        yield told._replace(next=f"Stop broker {follower} and send a record")
-        await stage.harm(follower, "stop")
+        yield step._replace(next=f"Stop broker {follower} and send a record")
+        await stage.inject_fault(follower, "stop")
         await _until_out_of_sync(stage, follower)
         if len(stage.partition().isr) > 1:
-            await _until_answered(stage, clients.send(careful, "all", "B"))
-            told = Step(
+            await _until_answered(stage, clients.send(acks_all, "all", "B"))
+            step = Step(
                 "Two replicas are enough", "Two replicas are in sync, so B is committed as before."
             )
     await _until_answered(stage, clients.send(impatient, "all", "X"))
-    (accepted,) = clients.send(hasty, 1, "Y")
+    (accepted,) = clients.send(acks_one, 1, "Y")
     await _until_answered(stage, [accepted])
     yield Step(
         "The leader rejects writes",
@@ -111,8 +111,8 @@ async def _min_isr(stage: Stage) -> Steps:
         f"Restart {brokers(followers)}",
     )
     for follower in followers:
-        await stage.bring_back(follower)
-    await _until_answered(stage, clients.send(careful, "all", "Z"))
+        await stage.restore(follower)
+    await _until_answered(stage, clients.send(acks_all, "all", "Z"))
     await stage.until("the consumer has read all records", lambda: accepted.is_read)
     yield Step(
         "Writes succeed again",
@@ -134,7 +134,7 @@ async def _unclean(stage: Stage) -> Steps:
         "That takes a few seconds.",
         "Block the follower and send more records",
     )
-    await stage.damage.hold(leader, follower)
+    await stage.faults.block_link(leader, follower)
     await _until_answered(stage, clients.send(producer, "all", "C", "D", "E"))
     yield Step(
         "The leader continues alone",
@@ -142,9 +142,9 @@ async def _unclean(stage: Stage) -> Steps:
         "committed and acknowledged with acks=all, although only one broker has them.",
         "Kill the leader",
     )
-    await stage.harm(leader, "kill")
+    await stage.inject_fault(leader, "kill")
     await stage.until("there is no leader", lambda: stage.partition().leader < 0)
-    await stage.damage.heal((leader, follower))
+    await stage.faults.heal((leader, follower))
     yield Step(
         "The partition has no leader",
         f"Broker {follower} is running, but it is not in the ISR, so the controller will not make "
@@ -159,11 +159,12 @@ async def _unclean(stage: Stage) -> Steps:
     yield Step(
         f"Available again, without {listed(lost)}",
         f"Broker {follower} is the leader, so its log is now authoritative. The high watermark "
-        f"has moved back, and the new record F has offset {clients.letters['F'].offset}, the "
+        f"has moved back, and the new record F has offset {clients.tracked_records['F'].offset}, "
+        "the "
         f"former offset of C. {listed(lost)} are lost although they were committed.",
         f"Restart broker {leader}",
     )
-    await stage.bring_back(leader)
+    await stage.restore(leader)
     await stage.until_log_end(3, leader)
     yield Step(
         "The loss is permanent",

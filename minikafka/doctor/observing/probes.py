@@ -20,7 +20,7 @@ from minikafka.channel.connector import open_channel
 from minikafka.channel.errors import ChannelError, RequestTimedOut, UnsupportedApi, is_refusal
 from minikafka.channel.frame_receiver import UnexpectedTls
 from minikafka.channel.sasl_mechanisms import AuthenticationFailed
-from minikafka.doctor.observations import ANOTHER_NODE, Address, Obstacle, Visit, Way
+from minikafka.doctor.observations import ANOTHER_NODE, Address, ConnectionPath, Obstacle, Probe
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode, MalformedMessage
 from minikafka.protocol.messages.describe_cluster import (
@@ -44,7 +44,7 @@ _PROPAGATION_S: Final = 1.0
 """How long it takes until all brokers of a healthy cluster know about a new topic."""
 
 
-class Visitor(NamedTuple):
+class Connector(NamedTuple):
     """A function that opens an authenticated connection, and the timeout for each step of a
     probe.
     """
@@ -54,11 +54,11 @@ class Visitor(NamedTuple):
     timeout_s: float
 
 
-def as_client(security: Security, timeout_s: float) -> Visitor:
+def as_client(security: Security, timeout_s: float) -> Connector:
     """Return a connector that uses a client's certificates and credentials."""
     authenticator = security.authenticator()
 
-    async def open_and_log_in(address: Address) -> Channel:
+    async def open_and_authenticate(address: Address) -> Channel:
         channel = await open_channel(
             *address, client_id=CLIENT_ID, timeout_s=timeout_s, ssl=security.tls
         )
@@ -69,29 +69,35 @@ def as_client(security: Security, timeout_s: float) -> Visitor:
             on_failure.pop_all()
         return channel
 
-    return Visitor(open_and_log_in, security.tls is not None, timeout_s)
+    return Connector(open_and_authenticate, security.tls is not None, timeout_s)
 
 
-async def follow_way(bootstrap: Iterable[Address], visitor: Visitor) -> Way:
+async def probe_connection_path(
+    bootstrap: Iterable[Address], connector: Connector
+) -> ConnectionPath:
     """Probe the bootstrap addresses, then every broker that the first responding broker
     advertises.
     """
-    visits = await visit_all(bootstrap, visitor)
-    given = list(visits)
-    first = next((each for each in visits.values() if each.nodes and not each.is_controller), None)
-    told = {n.node_id: Address(n.host, n.port) for n in first.nodes} if first else {}
-    visits |= await visit_all((each for each in told.values() if each not in visits), visitor)
-    brokers = [each for each in visits.values() if each.nodes and not each.is_controller]
+    probes = await probe_all(bootstrap, connector)
+    given = list(probes)
+    first = next((each for each in probes.values() if each.nodes and not each.is_controller), None)
+    advertised = {n.node_id: Address(n.host, n.port) for n in first.nodes} if first else {}
+    probes |= await probe_all(
+        (each for each in advertised.values() if each not in probes), connector
+    )
+    brokers = [each for each in probes.values() if each.nodes and not each.is_controller]
     if len({each.topics for each in brokers}) > 1:
         await asyncio.sleep(_PROPAGATION_S)
-        again = await visit_all((each.address for each in brokers), visitor)
-        visits |= _with_lasting_differences(brokers, again)
-    return Way([visits[each] for each in given], {id_: visits[at] for id_, at in told.items()})
+        again = await probe_all((each.address for each in brokers), connector)
+        probes |= _with_lasting_differences(brokers, again)
+    return ConnectionPath(
+        [probes[each] for each in given], {id_: probes[at] for id_, at in advertised.items()}
+    )
 
 
 def _with_lasting_differences(
-    before: Collection[Visit], after: dict[Address, Visit]
-) -> dict[Address, Visit]:
+    before: Collection[Probe], after: dict[Address, Probe]
+) -> dict[Address, Probe]:
     """Return the earlier probe results without the topics that were being created or deleted."""
     passing: set[str] = set()
     for each in before:
@@ -100,77 +106,77 @@ def _with_lasting_differences(
     return {each.address: each._replace(topics=each.topics - passing) for each in before}
 
 
-async def visit_all(
-    addresses: Iterable[Address], visitor: Visitor, expected_ids: Collection[int] = ()
-) -> dict[Address, Visit]:
+async def probe_all(
+    addresses: Iterable[Address], connector: Connector, expected_ids: Collection[int] = ()
+) -> dict[Address, Probe]:
     """Probe all addresses concurrently.
 
     A node's id is identified among `expected_ids` and the node ids in its response.
     """
-    visits = (_visit(address, visitor, expected_ids) for address in dict.fromkeys(addresses))
-    return {each.address: each for each in await asyncio.gather(*visits)}
+    probes = (_probe(address, connector, expected_ids) for address in dict.fromkeys(addresses))
+    return {each.address: each for each in await asyncio.gather(*probes)}
 
 
-async def _visit(address: Address, visitor: Visitor, expected_ids: Collection[int]) -> Visit:
-    visit = await knock(address, visitor.timeout_s)
-    if visit.obstacle is not None:
-        return visit
+async def _probe(address: Address, connector: Connector, expected_ids: Collection[int]) -> Probe:
+    probe = await probe_port(address, connector.timeout_s)
+    if probe.obstacle is not None:
+        return probe
     try:
-        channel = await visitor.open(address)
+        channel = await connector.open(address)
     except (ChannelError, ClientError) as error:
-        obstacle, detail = await _why_not_opened(address, visitor, error)
-        return visit._replace(obstacle=obstacle, detail=detail)
+        obstacle, detail = await _why_not_opened(address, connector, error)
+        return probe._replace(obstacle=obstacle, detail=detail)
     try:
         with closing(channel):
-            visit = await _ask_about_cluster(channel, visit, visitor.timeout_s)
-            candidates = {*expected_ids, *(node.node_id for node in visit.nodes)}
-            return visit._replace(node_id=await _node_id(channel, candidates, visitor.timeout_s))
+            probe = await _ask_about_cluster(channel, probe, connector.timeout_s)
+            candidates = {*expected_ids, *(node.node_id for node in probe.nodes)}
+            return probe._replace(node_id=await _node_id(channel, candidates, connector.timeout_s))
     except RequestTimedOut:
-        return visit._replace(obstacle=Obstacle.SILENT)
+        return probe._replace(obstacle=Obstacle.SILENT)
     except ChannelError:
         # A SASL listener answers ApiVersions but closes the connection on any other request.
-        mechanisms = await _mechanisms(address, visitor)
+        mechanisms = await _mechanisms(address, connector)
         obstacle = Obstacle.WANTS_LOGIN if mechanisms else Obstacle.CLOSED
-        return visit._replace(obstacle=obstacle, detail=" or ".join(mechanisms))
+        return probe._replace(obstacle=obstacle, detail=" or ".join(mechanisms))
 
 
-async def knock(address: Address, timeout_s: float) -> Visit:
+async def probe_port(address: Address, timeout_s: float) -> Probe:
     """Probe an address with only a DNS lookup and a TCP connection."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(timeout_s):
             found = await loop.getaddrinfo(*address, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
-        return Visit(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
+        return Probe(address, Obstacle.UNKNOWN_NAME, _reason(error, timeout_s))
     is_loopback = all(ip_address(at[0]).is_loopback for *_, at in found)
     try:
         async with asyncio.timeout(timeout_s):
             transport, _ = await loop.create_connection(asyncio.Protocol, *address)
     except OSError as error:
         obstacle = Obstacle.REFUSED if is_refusal(error) else Obstacle.UNREACHABLE
-        return Visit(address, obstacle, _reason(error, timeout_s), is_loopback)
+        return Probe(address, obstacle, _reason(error, timeout_s), is_loopback)
     transport.abort()
-    return Visit(address, is_loopback=is_loopback)
+    return Probe(address, is_loopback=is_loopback)
 
 
 def _reason(error: Exception, timeout_s: float) -> str:
     return getattr(error, "strerror", None) or str(error) or f"no response within {timeout_s:g} s"
 
 
-async def _ask_about_cluster(channel: Channel, visit: Visit, timeout_s: float) -> Visit:
+async def _ask_about_cluster(channel: Channel, probe: Probe, timeout_s: float) -> Probe:
     try:
         channel.version_of(ApiKey.METADATA)
     except UnsupportedApi:
         request = DescribeClusterRequest(endpoint_type=_CONTROLLERS)
         quorum = await channel.call(request, DescribeClusterResponse, timeout_s)
-        return visit._replace(
+        return probe._replace(
             is_controller=True,
             cluster_id=quorum.cluster_id or None,
             nodes=tuple(Node(each.broker_id, each.host, each.port) for each in quorum.brokers),
             leader_id=quorum.controller_id,
         )
     answer = await channel.call(MetadataRequest(topics=None), MetadataResponse, timeout_s)
-    return visit._replace(
+    return probe._replace(
         cluster_id=answer.cluster_id,
         nodes=tuple(sorted(Node(each.node_id, each.host, each.port) for each in answer.brokers)),
         topics=frozenset(each.name for each in answer.topics if each.name),
@@ -202,12 +208,12 @@ async def _node_id(channel: Channel, candidates: Collection[int], timeout_s: flo
     return own[0] if len(own) == 1 else None
 
 
-async def _mechanisms(address: Address, visitor: Visitor) -> list[str]:
+async def _mechanisms(address: Address, connector: Connector) -> list[str]:
     """Return a listener's SASL mechanisms by requesting a mechanism that does not exist."""
     try:
-        with closing(await visitor.open(address)) as channel:
+        with closing(await connector.open(address)) as channel:
             request = SaslHandshakeRequest(mechanism="WHICH")
-            answer = await channel.call(request, SaslHandshakeResponse, visitor.timeout_s)
+            answer = await channel.call(request, SaslHandshakeResponse, connector.timeout_s)
     except (ChannelError, ClientError):
         return []
     return sorted(answer.mechanisms)
@@ -217,7 +223,7 @@ async def _mechanisms(address: Address, visitor: Visitor) -> list[str]:
 
 
 async def _why_not_opened(
-    address: Address, visitor: Visitor, error: ChannelError | ClientError
+    address: Address, connector: Connector, error: ChannelError | ClientError
 ) -> tuple[Obstacle, str]:
     causes: list[BaseException] = [error]
     while causes[-1].__cause__ is not None:
@@ -230,10 +236,10 @@ async def _why_not_opened(
     is_silent = any(isinstance(each.__context__ or each, TimeoutError) for each in causes)
     is_silent |= isinstance(causes[-1], RequestTimedOut)
     # A server that timed out is probably frozen, so use a shorter timeout for further probes.
-    timeout_s = visitor.timeout_s / 4 if is_silent else visitor.timeout_s
-    if not visitor.uses_tls and await _speaks_tls(address, timeout_s):
+    timeout_s = connector.timeout_s / 4 if is_silent else connector.timeout_s
+    if not connector.uses_tls and await _speaks_tls(address, timeout_s):
         return Obstacle.WANTS_TLS, ""
-    if visitor.uses_tls and isinstance(error, ChannelError):
+    if connector.uses_tls and isinstance(error, ChannelError):
         if await _speaks_plainly(address, timeout_s):
             return Obstacle.WANTS_NO_TLS, ""
         reason = diagnose(error, address, uses_tls=True)

@@ -10,7 +10,7 @@ from typing import Final
 
 from minikafka.doctor.findings import Finding
 from minikafka.doctor.judging.wording import named, some
-from minikafka.doctor.observations import ANOTHER_NODE, Obstacle, Visit, Way
+from minikafka.doctor.observations import ANOTHER_NODE, ConnectionPath, Obstacle, Probe
 from minikafka.wording import with_setting_names
 
 _HUGE_REQUESTS: Final = (
@@ -86,44 +86,48 @@ _ADVERTISE: Final = (
 )
 
 
-def obstacle_text(visit: Visit) -> str:
+def obstacle_text(probe: Probe) -> str:
     """Describe why a connection attempt failed, as a clause for use in a finding."""
-    assert visit.obstacle is not None, "only a failed probe has an obstacle to describe"
-    return _OBSTACLES[visit.obstacle][0].format(detail=with_setting_names(visit.detail))
+    assert probe.obstacle is not None, "only a failed probe has an obstacle to describe"
+    return _OBSTACLES[probe.obstacle][0].format(detail=with_setting_names(probe.detail))
 
 
-def judge_way(way: Way) -> Iterator[Finding]:
+def judge_connection(connection_path: ConnectionPath) -> Iterator[Finding]:
     """Yield findings for the bootstrap addresses, then for the advertised addresses."""
-    for visit in way.bootstrap:
-        yield from _judge_bootstrap(visit)
-    entered = entrances(way)
-    if not entered:
+    for probe in connection_path.bootstrap:
+        yield from _judge_bootstrap(probe)
+    entry_probes = responding_bootstrap_brokers(connection_path)
+    if not entry_probes:
         return
-    if len({each.cluster_id for each in entered}) > 1:
-        yield _several_clusters(entered)
-    for broker_id, visit in way.advertised.items():
-        yield from _judge_advertised(way, broker_id, visit)
-    yield from judge_topic_lists([*entered, *way.advertised.values()], entered[0].cluster_id)
+    if len({each.cluster_id for each in entry_probes}) > 1:
+        yield _several_clusters(entry_probes)
+    for broker_id, probe in connection_path.advertised.items():
+        yield from _judge_advertised(connection_path, broker_id, probe)
+    yield from judge_topic_lists(
+        [*entry_probes, *connection_path.advertised.values()], entry_probes[0].cluster_id
+    )
 
 
-def entrances(way: Way) -> list[Visit]:
+def responding_bootstrap_brokers(connection_path: ConnectionPath) -> list[Probe]:
     """Return the probes of the bootstrap addresses that returned a list of brokers."""
-    return [each for each in way.bootstrap if each.nodes and _is_broker(each)]
+    return [each for each in connection_path.bootstrap if each.nodes and _is_broker(each)]
 
 
-def reached_brokers(way: Way) -> dict[int, Visit]:
+def reached_brokers(connection_path: ConnectionPath) -> dict[int, Probe]:
     """Return the brokers that appear to respond at their advertised addresses, by broker id."""
     return {
-        broker_id: visit
-        for broker_id, visit in way.advertised.items()
-        if _is_broker(visit) and _stranger(way, broker_id, visit) is None
+        broker_id: probe
+        for broker_id, probe in connection_path.advertised.items()
+        if _is_broker(probe) and _describe_other_node(connection_path, broker_id, probe) is None
     }
 
 
-def unseen_on_way(way: Way) -> Iterator[str]:
+def skipped_connection_checks(connection_path: ConnectionPath) -> Iterator[str]:
     """Yield a line for each connection check that the client lacked permission to run."""
-    unknown = [id_ for id_, visit in reached_brokers(way).items() if visit.node_id is None]
-    if unknown and len(way.advertised) > 1:
+    unknown = [
+        id_ for id_, probe in reached_brokers(connection_path).items() if probe.node_id is None
+    ]
+    if unknown and len(connection_path.advertised) > 1:
         yield (
             "whether each advertised address leads to the right broker: this check requires the "
             "DescribeConfigs permission on the cluster."
@@ -141,42 +145,44 @@ def web_address(text: str) -> Finding:
     )
 
 
-def _is_broker(visit: Visit) -> bool:
-    return visit.obstacle is None and not visit.is_controller
+def _is_broker(probe: Probe) -> bool:
+    return probe.obstacle is None and not probe.is_controller
 
 
-def _judge_bootstrap(visit: Visit) -> Iterator[Finding]:
-    at = (str(visit.address),)
-    if visit.obstacle is not None:
-        code = visit.obstacle.name.lower().replace("_", "-")
-        problem = f"At {visit.address}, {obstacle_text(visit)}."
-        yield Finding(code, problem, _OBSTACLES[visit.obstacle][1], at)
-    elif visit.is_controller:
+def _judge_bootstrap(probe: Probe) -> Iterator[Finding]:
+    at = (str(probe.address),)
+    if probe.obstacle is not None:
+        code = probe.obstacle.name.lower().replace("_", "-")
+        problem = f"At {probe.address}, {obstacle_text(probe)}."
+        yield Finding(code, problem, _OBSTACLES[probe.obstacle][1], at)
+    elif probe.is_controller:
         yield Finding(
             "controller-port",
-            f"{visit.address} is a controller listener, which does not serve clients.",
+            f"{probe.address} is a controller listener, which does not serve clients.",
             "Use the port of a listener that is not in controller.listener.names.",
             at,
         )
-    elif not visit.nodes:
+    elif not probe.nodes:
         yield Finding(
             "no-brokers",
-            f"The broker at {visit.address} does not advertise any brokers to clients.",
+            f"The broker at {probe.address} does not advertise any brokers to clients.",
             "The broker is starting, is fenced, or has no entry for this listener in "
             "advertised.listeners. Run `minikafka doctor server.properties` on its machine.",
             at,
         )
 
 
-def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Finding]:
-    entered = entrances(way)
-    told = f"Broker {broker_id} advertises {visit.address}"
-    remedy, at = _ADVERTISE.format(broker_id), (str(visit.address),)
-    if visit.obstacle is not None:
-        alive_at = [each.address for each in entered if each.node_id == broker_id]
-        if alive_at or len(way.advertised) == 1:
-            remedy += f" The broker responds at {(alive_at or [entered[0].address])[0]}."
-        elif visit.obstacle is Obstacle.SILENT:
+def _judge_advertised(
+    connection_path: ConnectionPath, broker_id: int, probe: Probe
+) -> Iterator[Finding]:
+    entry_probes = responding_bootstrap_brokers(connection_path)
+    advertisement = f"Broker {broker_id} advertises {probe.address}"
+    remedy, at = _ADVERTISE.format(broker_id), (str(probe.address),)
+    if probe.obstacle is not None:
+        alive_at = [each.address for each in entry_probes if each.node_id == broker_id]
+        if alive_at or len(connection_path.advertised) == 1:
+            remedy += f" The broker responds at {(alive_at or [entry_probes[0].address])[0]}."
+        elif probe.obstacle is Obstacle.SILENT:
             remedy = (
                 f"{_OBSTACLES[Obstacle.SILENT][1]} If the broker is healthy, its advertised "
                 f"address is wrong. {remedy}"
@@ -187,63 +193,69 @@ def _judge_advertised(way: Way, broker_id: int, visit: Visit) -> Iterator[Findin
                 "so restart it."
             )
         effect = "Clients can list topics, but producing and consuming hang"
-        problem = f"{told}, where {obstacle_text(visit)}. {effect}."
+        problem = f"{advertisement}, where {obstacle_text(probe)}. {effect}."
         yield Finding("advertised-unreachable", problem, remedy, at)
-    elif (stranger := _stranger(way, broker_id, visit)) is not None:
-        yield Finding("advertised-elsewhere", f"{told}, but {stranger}.", remedy, at)
-    elif _means_own_machine(visit.address.host) and not entered[0].is_loopback:
-        problem = f"{told}, so clients on other machines try to connect to their own machine."
+    elif (other_node := _describe_other_node(connection_path, broker_id, probe)) is not None:
+        yield Finding("advertised-elsewhere", f"{advertisement}, but {other_node}.", remedy, at)
+    elif _is_local_host(probe.address.host) and not entry_probes[0].is_loopback:
+        problem = (
+            f"{advertisement}, so clients on other machines try to connect to their own machine."
+        )
         yield Finding("advertised-loopback", problem, remedy, at)
 
 
-def _stranger(way: Way, broker_id: int, visit: Visit) -> str | None:
+def _describe_other_node(
+    connection_path: ConnectionPath, broker_id: int, probe: Probe
+) -> str | None:
     """Describe the node that responds at a broker's address, or return None if it is that
     broker.
     """
-    if visit.is_controller:
+    if probe.is_controller:
         return "that address is a controller listener"
-    if visit.cluster_id != entrances(way)[0].cluster_id:
-        return f"a broker of another cluster responds there ({visit.cluster_id})"
-    if visit.node_id == ANOTHER_NODE:
+    if probe.cluster_id != responding_bootstrap_brokers(connection_path)[0].cluster_id:
+        return f"a broker of another cluster responds there ({probe.cluster_id})"
+    if probe.node_id == ANOTHER_NODE:
         return "another broker responds there"
-    if visit.node_id is not None:
-        return None if visit.node_id == broker_id else f"broker {visit.node_id} responds there"
-    sharing = [id_ for id_, each in way.advertised.items() if each.address == visit.address]
+    if probe.node_id is not None:
+        return None if probe.node_id == broker_id else f"broker {probe.node_id} responds there"
+    sharing = [
+        id_ for id_, each in connection_path.advertised.items() if each.address == probe.address
+    ]
     sharing.remove(broker_id)
     return f"that is also the address of {named('broker', sharing)}" if sharing else None
 
 
-def _means_own_machine(host: str) -> bool:
+def _is_local_host(host: str) -> bool:
     try:
         return ip_address(host).is_loopback or ip_address(host).is_unspecified
     except ValueError:
         return host.lower() == "localhost"
 
 
-def _several_clusters(entered: Sequence[Visit]) -> Finding:
-    clusters = some(f"{each.address} (cluster {each.cluster_id})" for each in entered)
+def _several_clusters(entry_probes: Sequence[Probe]) -> Finding:
+    clusters = some(f"{each.address} (cluster {each.cluster_id})" for each in entry_probes)
     return Finding(
         "several-clusters",
         f"The bootstrap addresses belong to different clusters: {clusters}.",
         "Give a client the addresses of only one cluster. If these nodes should form one "
         "cluster, some were formatted with a different cluster id. Run `minikafka doctor "
         "server.properties` on each node.",
-        tuple(str(each.address) for each in entered),
+        tuple(str(each.address) for each in entry_probes),
     )
 
 
-def judge_topic_lists(visits: Iterable[Visit], cluster_id: str | None) -> Iterator[Finding]:
+def judge_topic_lists(probes: Iterable[Probe], cluster_id: str | None) -> Iterator[Finding]:
     """Yield a finding if brokers of the same cluster report different sets of topics."""
-    brokers = [each for each in visits if _is_broker(each) and each.cluster_id == cluster_id]
+    brokers = [each for each in probes if _is_broker(each) and each.cluster_id == cluster_id]
     everything = frozenset[str]().union(*(each.topics for each in brokers))
     lacking = {str(each.address): everything - each.topics for each in brokers}
-    places = [address for address, topics in lacking.items() if topics]
-    if places:
+    addresses = [address for address, topics in lacking.items() if topics]
+    if addresses:
         topics = sorted(frozenset[str]().union(*lacking.values()))
         yield Finding(
             "topics-differ",
             f"The brokers report different sets of topics. {named('Topic', topics)} cannot be "
-            f"seen at {some(places)}.",
+            f"seen at {some(addresses)}.",
             "A broker cannot reach the controller, or voters with empty logs formed a majority "
             "after nodes were added or replaced. Do not delete any directories. Run `minikafka "
             "doctor server.properties` on each node.",

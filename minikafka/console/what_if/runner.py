@@ -7,10 +7,10 @@ import logging
 from contextlib import aclosing
 from http import HTTPStatus
 
-from minikafka.console.asking import INT32_MAX, Arguments, Json, Refusal
+from minikafka.console.arguments import INT32_MAX, Arguments, Json, RequestError
 from minikafka.console.routes import Handler
-from minikafka.console.watching.visit import Visit
-from minikafka.console.what_if.damage import HARMS
+from minikafka.console.watching.session import Session
+from minikafka.console.what_if.faults import FAULT_KINDS
 from minikafka.console.what_if.glossary import Term, new_terms
 from minikafka.console.what_if.scenes import FREE_PLAY, SCENES
 from minikafka.console.what_if.script import Scene, Step
@@ -22,11 +22,11 @@ from minikafka_client import ClientError
 logger = logging.getLogger("minikafka.console")
 
 
-class _Performance:
+class _RunningScene:
     """A running scene and its current step."""
 
-    def __init__(self, visit: Visit, scene: Scene, stage: Stage) -> None:
-        self.visit = visit
+    def __init__(self, session: Session, scene: Scene, stage: Stage) -> None:
+        self.session = session
         self.scene = scene
         self.stage = stage
         self.number = 0
@@ -35,10 +35,10 @@ class _Performance:
         self.known: set[Term] = set()
         new_terms(scene.prologue, self.known)
         self.failure: str | None = None
-        self.going_on = asyncio.Event()
-        self.going_on.set()
-        self.timeline_start = visit.history.timeline.count
-        self.task = visit.scope.spawn(self._play(), scene.name)
+        self.proceed = asyncio.Event()
+        self.proceed.set()
+        self.timeline_start = session.history.timeline.count
+        self.task = session.scope.spawn(self._play(), scene.name)
 
     async def _play(self) -> None:
         try:
@@ -46,13 +46,13 @@ class _Performance:
                 async for step in steps:
                     self.number, self.step = self.number + 1, step
                     self.terms = new_terms(f"{step.title} {step.text} {step.next}", self.known)
-                    self.going_on.clear()
-                    await self.going_on.wait()
-        except (Refusal, ClientError, ClusterError) as error:
+                    self.proceed.clear()
+                    await self.proceed.wait()
+        except (RequestError, ClientError, ClusterError) as error:
             self.failure = str(error)
 
     async def describe(self) -> Json:
-        step, is_busy = self.step, self.going_on.is_set()
+        step, is_busy = self.step, self.proceed.is_set()
         number, terms, known = self.number, self.terms, sorted(t.name for t in self.known)
         picture = (step and step.still) or await self.stage.picture()
         return {
@@ -72,11 +72,11 @@ class _Performance:
             "isBusy": is_busy,
             "failure": self.failure,
             "picture": picture,
-            "timeline": self.visit.history.timeline.shown(self.stage.topic, self.timeline_start),
+            "timeline": self.session.history.timeline.shown(self.stage.topic, self.timeline_start),
         }
 
 
-class Director:
+class SceneRunner:
     """Starts, advances and stops guided scenes.
 
     A running scene stops when its session is closed.
@@ -84,10 +84,10 @@ class Director:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._playing: _Performance | None = None
-        self._in_turn = asyncio.Lock()
-        self._visit: Visit | None = None
-        self._programme = [
+        self._playing: _RunningScene | None = None
+        self._lock = asyncio.Lock()
+        self._session: Session | None = None
+        self._scene_list = [
             {
                 "name": scene.name,
                 "title": scene.title,
@@ -105,48 +105,48 @@ class Director:
             "what-if/heal": self._heal,
         }
 
-    async def view(self, _visit: Visit, _: Arguments) -> Json:
+    async def view(self, _session: Session, _: Arguments) -> Json:
         """Return the list of scenes and the state of the running scene."""
         return {
-            "scenes": self._programme,
+            "scenes": self._scene_list,
             "brokers": len(self._cluster.addresses),
             "playing": self._playing and await self._playing.describe(),
         }
 
-    async def _begin(self, visit: Visit, arguments: Arguments) -> None:
+    async def _begin(self, session: Session, arguments: Arguments) -> None:
         scene = SCENES[arguments.choice("name", SCENES)]
         if len(self._cluster.addresses) < scene.brokers:
-            raise Refusal(f"This scene needs {scene.brokers} brokers.")
-        await self._end(visit, arguments)
-        async with self._in_turn:
+            raise RequestError(f"This scene needs {scene.brokers} brokers.")
+        await self._end(session, arguments)
+        async with self._lock:
             if self._playing is None:  # Another page may have started a scene in the meantime.
-                stage = Stage(visit, self._cluster, await visit.look())
-                self._playing = _Performance(visit, scene, stage)
-        if self._visit is not visit:
-            self._visit = visit
-            visit.until_the_end.push_async_callback(self._tidy_up, visit)
+                stage = Stage(session, self._cluster, await session.poll())
+                self._playing = _RunningScene(session, scene, stage)
+        if self._session is not session:
+            self._session = session
+            session.cleanup.push_async_callback(self._clean_up, session)
 
-    async def _next(self, _: Visit, arguments: Arguments) -> None:
+    async def _next(self, _: Session, arguments: Arguments) -> None:
         """Advance to the next step if `after` is the current step, so that a double click skips
         nothing.
         """
         playing, after = self._playing, arguments.number("after")
         if playing and playing.number == after and playing.step and playing.step.next:
-            playing.going_on.set()
+            playing.proceed.set()
 
-    async def _end(self, visit: Visit, _: Arguments) -> None:
+    async def _end(self, session: Session, _: Arguments) -> None:
         # Clean up in a separate task, so that closing the page cannot interrupt the cleanup.
-        if failure := await asyncio.shield(visit.scope.spawn(self._tidy_up(visit), "tidy up")):
-            raise Refusal(failure, HTTPStatus.CONFLICT)
+        if failure := await asyncio.shield(session.scope.spawn(self._clean_up(session), "tidy up")):
+            raise RequestError(failure, HTTPStatus.CONFLICT)
 
-    async def _tidy_up(self, visit: Visit) -> str | None:
+    async def _clean_up(self, session: Session) -> str | None:
         """Stop the session's scene and clean up. Return an error message if the cleanup fails."""
-        async with self._in_turn:
+        async with self._lock:
             playing = self._playing
-            if playing is None or playing.visit is not visit:
+            if playing is None or playing.session is not session:
                 return None
             playing.task.cancel()
-            playing.going_on.set()
+            playing.proceed.set()
             await asyncio.wait([playing.task])
             try:
                 await playing.stage.close()
@@ -157,27 +157,27 @@ class Director:
                 self._playing = None
         return None
 
-    async def _fault(self, _: Visit, arguments: Arguments) -> None:
+    async def _fault(self, _: Session, arguments: Arguments) -> None:
         stage, node = self._free_stage(arguments)
         try:
-            await stage.harm(node, arguments.choice("fault", HARMS))
+            await stage.inject_fault(node, arguments.choice("fault", FAULT_KINDS))
         except ClusterError as error:
-            raise Refusal(str(error), HTTPStatus.CONFLICT) from error
+            raise RequestError(str(error), HTTPStatus.CONFLICT) from error
 
-    async def _heal(self, _: Visit, arguments: Arguments) -> None:
+    async def _heal(self, _: Session, arguments: Arguments) -> None:
         stage, node = self._free_stage(arguments)
         try:
-            await stage.bring_back(node)
+            await stage.restore(node)
         except ClusterError as error:
-            raise Refusal(str(error), HTTPStatus.CONFLICT) from error
+            raise RequestError(str(error), HTTPStatus.CONFLICT) from error
 
     def _free_stage(self, arguments: Arguments) -> tuple[Stage, int]:
         playing, node = self._playing, arguments.number("node", most=INT32_MAX)
-        if playing is None or playing.scene is not FREE_PLAY or self._in_turn.locked():
-            raise Refusal(
+        if playing is None or playing.scene is not FREE_PLAY or self._lock.locked():
+            raise RequestError(
                 f'Start the scene "{FREE_PLAY.title}" before you inject or remove a fault.',
                 HTTPStatus.CONFLICT,
             )
         if node not in playing.stage.nodes:
-            raise Refusal(f"There is no node {node}.")
+            raise RequestError(f"There is no node {node}.")
         return playing.stage, node

@@ -39,13 +39,13 @@ def connection_word_count(words: Sequence[str]) -> int:
     return count
 
 
-def connection_last(words: Sequence[str]) -> list[str]:
+def move_connection_options_last(words: Sequence[str]) -> list[str]:
     """Move leading connection options such as `-b HOST` and `-X KEY=VALUE` to the end."""
     count = connection_word_count(words)
     return [*words[count:], *words[:count]] if count < len(words) else list(words)
 
 
-def in_our_words(tool: str, words: Sequence[str]) -> list[str]:
+def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
     """Rewrite a command's arguments from the style of Kafka's tools or kcat to the parser's
     form.
     """
@@ -63,4 +63,4 @@ def in_our_words(tool: str, words: Sequence[str]) -> list[str]:
         if action in found:
             found.remove(action)
             return [action.removeprefix("--"), *found]
-    return connection_last(found)
+    return move_connection_options_last(found)

@@ -14,8 +14,8 @@ from typing import Any, Final, Literal
 from minikafka.console.options import ConsoleOptions
 from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.console.watching.changes import changes_between
-from minikafka.console.watching.history import Rate, Recent, Timeline
-from minikafka.console.watching.readings import Question, Readings
+from minikafka.console.watching.history import LruCache, Rate, Timeline
+from minikafka.console.watching.query_cache import Query, QueryCache
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka.console.watching.topology import Topology, read_topology
 from minikafka.operations import Gap, Survey
@@ -33,7 +33,7 @@ slow kinds of request use separate clients.
 
 _CALL_TIMEOUT_MS: Final = 15_000
 _PARTITIONS_A_SECOND: Final = 1500
-_GAPS_TOLD: Final = 3
+_GAPS_SHOWN: Final = 3
 _SUBJECTS_KEPT: Final = 32
 _READS_AT_ONCE: Final = 2
 
@@ -46,14 +46,14 @@ class History:
         self.timeline = Timeline()
         self.records: Rate[TopicPartition] = Rate()
         self.bytes: Rate[tuple[int, TopicPartition]] = Rate()
-        self.topics: Recent[Hashable, Rate[TopicPartition]] = Recent(_SUBJECTS_KEPT)
-        self.groups: Recent[str, GroupHistory] = Recent(_SUBJECTS_KEPT)
+        self.topics: LruCache[Hashable, Rate[TopicPartition]] = LruCache(_SUBJECTS_KEPT)
+        self.groups: LruCache[str, GroupHistory] = LruCache(_SUBJECTS_KEPT)
 
 
-class Visit:
+class Session:
     """The clients and tasks that the console uses from the first request until it becomes idle.
 
-    Callbacks pushed on `until_the_end` run before the clients are closed.
+    Callbacks pushed on `cleanup` run before the clients are closed.
     """
 
     def __init__(self, options: ConsoleOptions, history: History) -> None:
@@ -61,17 +61,17 @@ class Visit:
         self.history = history
         self.now_ms = WallClock().now_ms
         self.scope = Scope("console", _report)
-        self.readings = Readings(self.scope)
+        self.cache = QueryCache(self.scope)
         self.calls = BrokerCalls(self.scope)
         self.reads = asyncio.Semaphore(_READS_AT_ONCE)
         """Limits how many requests hold records in memory at the same time."""
-        self.until_the_end = AsyncExitStack()
+        self.cleanup = AsyncExitStack()
         url = options.schema_registry
         self.registry = None if url is None else SchemaRegistry(url, timeout_ms=3000, max_lag_ms=0)
         self._admins: dict[Purpose, tuple[Admin, asyncio.Lock]] = {}
-        self._looking = asyncio.Lock()
+        self._poll_lock = asyncio.Lock()
         self._last: Topology | None = None
-        self.topology_question = Question("topology", self.look, _topology_good_for_s)
+        self.topology_query = Query("topology", self.poll, _topology_ttl_s)
 
     def connection(self, client_id: str = "minikafka-console") -> dict[str, Any]:
         """Return the keyword arguments for creating an SDK client."""
@@ -102,26 +102,26 @@ class Visit:
 
     async def topology(self) -> Topology:
         """Return the cached topology, refreshing it if necessary. Raises ClientError on failure."""
-        return await self.readings.get(self.topology_question)
+        return await self.cache.get(self.topology_query)
 
-    async def look(self) -> Topology:
+    async def poll(self) -> Topology:
         """Fetch the current topology and add any changes to the timeline.
 
         Raises ClientError if no broker responds.
         """
-        async with self._looking:
+        async with self._poll_lock:
             # If this poll fails, the next one starts from the bootstrap servers.
             last, self._last = self._last, None
             new = self._last = await read_topology(await self.admin("topology"), self.calls, last)
             old, self.history.topology = self.history.topology, new
             found = () if old is None else changes_between(old, new)
-            self.history.timeline.look(self.now_ms(), found, _topology_good_for_s(new))
+            self.history.timeline.poll(self.now_ms(), found, _topology_ttl_s(new))
             return new
 
     async def close(self) -> None:
         """Run the cleanup callbacks, stop all tasks and close all connections."""
         try:
-            await self.until_the_end.aclose()
+            await self.cleanup.aclose()
         finally:
             await self.scope.close()
             for admin, _ in self._admins.values():
@@ -130,7 +130,7 @@ class Visit:
                 await self.registry.close()
 
 
-class Visits:
+class SessionManager:
     """Opens a session on the first request and closes it after `idle_s` seconds without
     requests.
     """
@@ -140,19 +140,19 @@ class Visits:
         self._history = History()
         self._endings = Scope("visits", _report)
         self._ending: asyncio.Task[None] | None = None
-        self._visit: Visit | None = None
+        self._session: Session | None = None
         self._request_count = 0
         self._timer: asyncio.TimerHandle | None = None
 
     @contextmanager
-    def join(self) -> Iterator[Visit]:
+    def join(self) -> Iterator[Session]:
         """Yield the current session, and keep it open for the duration of one request."""
         if self._timer is not None:
             self._timer.cancel()
-        self._visit = self._visit or Visit(self._options, self._history)
+        self._session = self._session or Session(self._options, self._history)
         self._request_count += 1
         try:
-            yield self._visit
+            yield self._session
         finally:
             self._request_count -= 1
             if not self._request_count:
@@ -168,19 +168,19 @@ class Visits:
         await self._endings.close()
 
     def _end(self) -> None:
-        visit, self._visit = self._visit, None
-        if visit is not None:
-            self._ending = self._endings.spawn(visit.close(), "end")
+        session, self._session = self._session, None
+        if session is not None:
+            self._ending = self._endings.spawn(session.close(), "end")
 
 
-def sentences(gaps: Iterable[Gap]) -> list[str]:
+def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
     """Return sentences that tell the user which data could not be fetched, and why."""
-    told = [f"{str(gap).rstrip('.')}." for gap in gaps]
-    more = len(told) - _GAPS_TOLD
-    return told[:_GAPS_TOLD] + ([f"And {more:,} more."] if more > 0 else [])
+    texts = [f"{str(gap).rstrip('.')}." for gap in gaps]
+    more = len(texts) - _GAPS_SHOWN
+    return texts[:_GAPS_SHOWN] + ([f"And {more:,} more."] if more > 0 else [])
 
 
-def _topology_good_for_s(topology: Topology) -> float:
+def _topology_ttl_s(topology: Topology) -> float:
     return max(0.3, len(topology.partitions) / _PARTITIONS_A_SECOND)
 
 

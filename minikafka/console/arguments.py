@@ -18,7 +18,7 @@ INT64_MAX: Final = 2**63 - 1
 _NUMBER: Final = re.compile(r"-?[0-9]{1,19}")
 
 
-class Refusal(Exception):
+class RequestError(Exception):
     """Raised to reject an HTTP request. The message is shown to the user."""
 
     def __init__(self, text: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
@@ -29,12 +29,12 @@ class Refusal(Exception):
 class Arguments:
     """The query parameters of a GET request or the JSON body of a POST request.
 
-    The accessor methods raise Refusal if an argument is missing or invalid.
+    The accessor methods raise RequestError if an argument is missing or invalid.
     """
 
     def __init__(self, given: object) -> None:
         if not isinstance(given, Mapping):
-            raise Refusal("The arguments must be a JSON object.")
+            raise RequestError("The arguments must be a JSON object.")
         self._given = given
 
     def has(self, name: str) -> bool:
@@ -45,11 +45,11 @@ class Arguments:
         """Return a string argument, which may be empty."""
         value = self._given.get(name, default)
         if not isinstance(value, str):
-            raise Refusal(f"The argument {name} is required and must be text.")
+            raise RequestError(f"The argument {name} is required and must be text.")
         try:
             value.encode()
         except UnicodeEncodeError:
-            raise Refusal(f"The argument {name} is not valid Unicode.") from None
+            raise RequestError(f"The argument {name} is not valid Unicode.") from None
         return value
 
     def text_or_null(self, name: str) -> str | None:
@@ -70,7 +70,9 @@ class Arguments:
         """Return a string argument that must be one of `choices`."""
         value = self.text(name, default)
         if value not in choices:
-            raise Refusal(f"The argument {name} must be one of {', '.join(filter(None, choices))}.")
+            raise RequestError(
+                f"The argument {name} must be one of {', '.join(filter(None, choices))}."
+            )
         return value
 
     def pairs(self, name: str) -> list[tuple[str, str]]:
@@ -78,14 +80,14 @@ class Arguments:
         lines = [line.removesuffix("\r") for line in self.text(name, "").split("\n")]
         parts = [line.partition("=") for line in lines if line.strip()]
         if not all(equals for _, equals, _ in parts):
-            raise Refusal(f"Each line of {name} must have the form name=value.")
+            raise RequestError(f"Each line of {name} must have the form name=value.")
         return [(key.strip(), value) for key, _, value in parts]
 
     def objects(self, name: str) -> list[Arguments]:
         """Return an argument that is a list of JSON objects."""
         value = self._given.get(name)
         if not isinstance(value, list):
-            raise Refusal(f"The argument {name} is required and must be a list.")
+            raise RequestError(f"The argument {name} is required and must be a list.")
         return [Arguments(each) for each in value]
 
     def matches(self, text: str) -> bool:
@@ -99,14 +101,14 @@ class Arguments:
         """
         pages = max(1, -(-len(rows) // size))
         page = min(self.number_or("page", 1, least=1), pages)
-        place = {"page": page, "pages": pages, "total": len(rows)}
-        return rows[(page - 1) * size : page * size], place
+        paging = {"page": page, "pages": pages, "total": len(rows)}
+        return rows[(page - 1) * size : page * size], paging
 
 
 def whole_number(name: str, text: str, least: int = 0, most: int = INT64_MAX) -> int:
-    """Parse an integer between `least` and `most`. Raises Refusal if the text is invalid."""
+    """Parse an integer between `least` and `most`. Raises RequestError if the text is invalid."""
     if not _NUMBER.fullmatch(text := text.strip()) or not least <= int(text) <= most:
-        raise Refusal(f"The argument {name} must be an integer from {least} to {most}.")
+        raise RequestError(f"The argument {name} must be an integer from {least} to {most}.")
     return int(text)
 
 

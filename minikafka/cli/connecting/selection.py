@@ -22,7 +22,7 @@ def matching(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
     return [name for name in names if any(pattern.matches(name) for pattern in compiled)]
 
 
-def among(names: Iterable[str], words: Sequence[str], *, regex: bool) -> list[str]:
+def select_names(names: Iterable[str], words: Sequence[str], *, regex: bool) -> list[str]:
     """Return the names that equal one of `words`, or that match one of them if `regex` is true.
 
     Return all names if `words` is empty.
@@ -32,7 +32,7 @@ def among(names: Iterable[str], words: Sequence[str], *, regex: bool) -> list[st
     return [name for name in names if not words or name in words]
 
 
-async def topics_named(survey: Survey, words: Sequence[str], *, regex: bool) -> list[str]:
+async def select_topics(survey: Survey, words: Sequence[str], *, regex: bool) -> list[str]:
     """Return the topics selected by the given names or patterns, or all topics if none are given.
 
     Internal topics are included only if they are named literally. Raises ToolError if the patterns
@@ -41,7 +41,7 @@ async def topics_named(survey: Survey, words: Sequence[str], *, regex: bool) -> 
     if words and not regex:
         return list(words)
     there = await survey.admin.list_topics(timeout_ms=survey.timeout_ms)
-    return _some(among(there, words, regex=regex), "topic", words)
+    return _some(select_names(there, words, regex=regex), "topic", words)
 
 
 async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[GroupListing]:
@@ -50,7 +50,7 @@ async def groups_matching(survey: Survey, patterns: Sequence[str]) -> list[Group
     return [there[name] for name in _some(matching(there, patterns), "group", patterns)]
 
 
-async def places_named(
+async def select_partitions(
     survey: Survey, words: Sequence[str], *, regex: bool = False
 ) -> list[TopicPartition]:
     """Return the distinct partitions selected by `TOPIC`, `TOPIC:1,2` or pattern arguments.
@@ -58,7 +58,7 @@ async def places_named(
     Raises BrokerError for an unknown topic and ToolError for an invalid argument.
     """
     if regex:
-        names = await topics_named(survey, words, regex=True)
+        names = await select_topics(survey, words, regex=True)
         return partitions_of(await describe_topics(survey, names))
     names = [word.partition(":")[0] for word in words]
     topics = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from minikafka.cli.commands.storage.releases import features_begun_with, release_level
+from minikafka.cli.commands.storage.releases import default_features, release_level
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.server.metadata.features import (
     BOOTSTRAP_LEVELS,
@@ -18,7 +18,7 @@ from minikafka.server.metadata.features import (
 from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 
-def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
+def initial_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
     """Return the initial level of each feature, starting with metadata.version.
 
     Features at level 0 are omitted, except for an explicitly requested kraft.version. If `release`
@@ -37,9 +37,9 @@ def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]
             raise UsageError("use --release-version or --feature metadata.version, not both")
         given[name] = _supported(name, int(level))
     levels |= given
-    begun_with = features_begun_with(levels[METADATA_VERSION])
-    for name in begun_with.keys() - given.keys():
-        if not begun_with[name]:
+    defaults = default_features(levels[METADATA_VERSION])
+    for name in defaults.keys() - given.keys():
+        if not defaults[name]:
             levels.pop(name, None)
     if levels.get(ELIGIBLE_LEADER_REPLICAS) and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
         raise ToolError(f"{ELIGIBLE_LEADER_REPLICAS} needs {METADATA_VERSION} {FEATURE_4_0_IV1}.")

@@ -12,7 +12,7 @@ from minikafka.testing.awaitable import in_thread
 from minikafka.testing.cluster import Cluster
 from minikafka.testing.errors import ClusterError
 
-HARMS: Final = {
+FAULT_KINDS: Final = {
     "stop": (
         "stopped",
         "In a controlled shutdown, the broker asks the controller to move its partition "
@@ -39,7 +39,7 @@ HARMS: Final = {
 """For each kind of fault, the label for the affected node and an explanation for the user."""
 
 
-class Damage:
+class FaultInjector:
     """Tracks the faults that a scene has injected into nodes and into links between nodes.
 
     `labels` describes the fault of each affected node. The methods raise ClusterError on failure,
@@ -51,12 +51,10 @@ class Damage:
         self._cluster = cluster
         self._scope = scope
         self._faults: dict[int | tuple[int, int], Fault] = {}
-        self._in_turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
-    async def harm(self, node: int, how: str) -> None:
-        """Inject the fault `how`, a key of `HARMS`, into a node, unless the node already has a
-        fault.
-        """
+    async def inject_fault(self, node: int, how: str) -> None:
+        """Inject the fault `how`, a key of `FAULT_KINDS`, into a node that has no fault yet."""
         faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
         begin: Callable[[int], Fault] = {
             "stop": faults.stop,
@@ -65,10 +63,10 @@ class Damage:
             "cut": lambda node: faults.cut(node, peers=others),
         }[how]
         if node not in self.labels:
-            self.labels[node] = HARMS[how][0]
+            self.labels[node] = FAULT_KINDS[how][0]
             await self._begin(node, lambda: begin(node))
 
-    async def hold(self, leader: int, follower: int) -> None:
+    async def block_link(self, leader: int, follower: int) -> None:
         """Block the traffic between a leader and a follower until `heal((leader, follower))` is
         called.
         """
@@ -90,19 +88,19 @@ class Damage:
                 if fault is not None:
                     fault.end()
 
-        await self._carry_out(end)
+        await self._run_shielded(end)
 
     async def heal_all(self) -> None:
         """Remove all of the scene's faults, including any that are still being injected."""
-        await self._carry_out(lambda: None)
+        await self._run_shielded(lambda: None)
         await self.heal(*self._faults)
 
     async def _begin(self, key: int | tuple[int, int], begin: Callable[[], Fault]) -> None:
-        await self._carry_out(lambda: self._faults.update({key: begin()}))
+        await self._run_shielded(lambda: self._faults.update({key: begin()}))
 
-    async def _carry_out(self, call: Callable[[], None]) -> None:
+    async def _run_shielded(self, call: Callable[[], None]) -> None:
         async def work() -> ClusterError | None:
-            async with self._in_turn:
+            async with self._lock:
                 try:
                     await in_thread(call)
                 except ClusterError as error:

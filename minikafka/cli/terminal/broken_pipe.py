@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 
 
 @asynccontextmanager
-async def until_reader_goes(fd: int) -> AsyncIterator[None]:
+async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
     """Interrupt the `with` block with BrokenPipeError when the reader closes the pipe `fd`."""
     if not stat.S_ISFIFO(os.fstat(fd).st_mode):
         yield

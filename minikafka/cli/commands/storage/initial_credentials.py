@@ -26,7 +26,7 @@ from minikafka.server.controller_core.access.scram_credentials import (
 _SALT_BITS: Final = 130
 
 
-def first_credentials(
+def initial_credentials(
     words: Iterable[str], metadata_version: int, random: Random
 ) -> list[UserScramCredentialRecord]:
     """Return a credential record for each `MECHANISM=[name=…,password=…]` argument.

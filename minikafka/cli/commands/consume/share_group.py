@@ -18,19 +18,19 @@ from minikafka.cli.connecting.client_configs import (
     admin_arguments,
     configured_arguments,
 )
-from minikafka.cli.connecting.naming import topics_named
 from minikafka.cli.connecting.running import connected
+from minikafka.cli.connecting.selection import select_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.progress import Progress
-from minikafka.cli.terminal.reader import until_reader_goes
 from minikafka_client import Admin, ShareConsumer
 
-_AT_A_TIME: Final = 500
+_MAX_RECORDS: Final = 500
 _IDLE_MS: Final = 1000
 _STARTS: Final = {None: None, BEGINNING: "earliest", END: "latest"}
 
 
-async def work_on_queue(options: Namespace) -> int:
+async def consume_share_group(options: Namespace) -> int:
     """Print and accept records from a share group, and return the exit status."""
     wanted = parse_range(options.offsets)
     if wanted.word not in _STARTS or wanted[1:] != (None, None, None):
@@ -47,7 +47,7 @@ async def work_on_queue(options: Namespace) -> int:
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
         survey = new_survey(admin, bootstrap, arguments)
-        topics = await topics_named(survey, options.topics, regex=options.regex)
+        topics = await select_topics(survey, options.topics, regex=options.regex)
     if options.count == 0:
         return OK
     worker: ShareConsumer[bytes, bytes] = ShareConsumer(
@@ -57,13 +57,13 @@ async def work_on_queue(options: Namespace) -> int:
         start=_STARTS[wanted.word],
         acknowledgement="explicit",
         # Acquiring a record without printing it would waste one of its delivery attempts.
-        max_records=min(options.count or _AT_A_TIME, _AT_A_TIME),
+        max_records=min(options.count or _MAX_RECORDS, _MAX_RECORDS),
         **arguments,
     )
     progress = Progress(shown=not options.quiet and not sys.stdout.isatty())
     async with connected(worker, bootstrap):
         try:
-            async with until_reader_goes(sys.stdout.fileno()):
+            async with stop_on_broken_pipe(sys.stdout.fileno()):
                 await _pump(worker, options, progress)
         finally:
             progress.end()
@@ -97,5 +97,8 @@ async def _is_done(worker: ShareConsumer[bytes, bytes]) -> bool:
     if worker.problem is not None:
         raise ToolError(worker.problem)
     await worker.commit()
-    backlog, places = await worker.backlog(), worker.assignment
-    return bool(places) and all(place in backlog and backlog[place].lag == 0 for place in places)
+    backlog, topic_partitions = await worker.backlog(), worker.assignment
+    return bool(topic_partitions) and all(
+        topic_partition in backlog and backlog[topic_partition].lag == 0
+        for topic_partition in topic_partitions
+    )

@@ -5,12 +5,12 @@ from __future__ import annotations
 import sys
 
 from minikafka.cli.exits import ToolError
-from minikafka.cli.terminal.output import tell
+from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.runtime.printable import printable
 
 
-def is_somebody_there() -> bool:
+def is_interactive() -> bool:
     """Return whether both stdin and stderr are terminals, so that the user can answer a prompt."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
@@ -20,12 +20,12 @@ async def confirm(what_happens: str, *, yes: bool) -> None:
 
     Raises ToolError if the user declines.
     """
-    tell(what_happens)
-    if not yes and is_somebody_there() and not await is_agreed("Continue?"):
+    print_message(what_happens)
+    if not yes and is_interactive() and not await ask_yes_no("Continue?"):
         raise ToolError("nothing was changed")
 
 
-async def is_agreed(question: str) -> bool:
+async def ask_yes_no(question: str) -> bool:
     """Ask a question and return True only if the user answers "y" or "yes"."""
     sys.stderr.write(f"{printable(question)} [y/N] ")
     sys.stderr.flush()

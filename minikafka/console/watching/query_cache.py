@@ -1,0 +1,109 @@
+"""A cache of cluster queries that all open pages share.
+
+Queries run only when a request needs them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+from dataclasses import dataclass
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+
+from minikafka.console.arguments import RequestError
+from minikafka.console.watching.history import LruCache
+from minikafka.runtime.tasks import Scope
+from minikafka_client import ClientError
+
+T = TypeVar("T")
+
+_KEPT: Final = 64
+_ERROR_KEPT_S: Final = 0.5
+_BRIEF_WAIT_S: Final = 0.15
+_WAIT_S: Final = 0.5
+"""How long a request waits for a fresh result if an older result is available."""
+
+
+class Query(NamedTuple, Generic[T]):
+    """A cacheable query of the cluster.
+
+    `ttl_s` returns how long a result stays valid, which is longer for results that are
+    expensive for the brokers. If `outlives_changes` is true, the result stays cached when the user
+    changes something.
+    """
+
+    key: Hashable
+    ask: Callable[[], Awaitable[T]]
+    ttl_s: Callable[[T], float]
+    outlives_changes: bool = False
+
+
+@dataclass
+class _CacheEntry:
+    outlives_changes: bool
+    value: Any = None
+    error: ClientError | RequestError | None = None
+    expires_at_s: float = 0
+    task: asyncio.Task[None] | None = None
+
+
+class QueryCache:
+    """Caches the latest result of each recent query and refreshes expired results in the
+    background.
+    """
+
+    def __init__(self, scope: Scope) -> None:
+        self._scope = scope
+        self._now_s = asyncio.get_running_loop().time
+        self._entries: LruCache[Hashable, _CacheEntry] = LruCache(_KEPT)
+
+    async def get(self, query: Query[T]) -> T:
+        """Return the result of a query, or the previous result if the refresh is slow.
+
+        Raises the query's ClientError or RequestError if it failed.
+        """
+        entry = self._renewed(query)
+        assert entry.task is not None, "_renewed() has started the query"
+        if not entry.task.done():
+            is_first = entry.value is None and entry.error is None
+            await asyncio.wait([entry.task], timeout=None if is_first else _WAIT_S)
+        if entry.task.done():
+            entry.task.result()
+        if entry.error is not None:
+            raise entry.error.with_traceback(None)
+        value: T = entry.value
+        return value
+
+    def peek(self, query: Query[T]) -> T | None:
+        """Return the cached result, or None, without waiting. Start a refresh if the result has
+        expired.
+        """
+        value: T | None = self._renewed(query).value
+        return value
+
+    async def get_briefly(self, query: Query[T]) -> T | None:
+        """Wait briefly for a fresh result, then return the latest result or None."""
+        entry = self._renewed(query)
+        assert entry.task is not None, "_renewed() has started the query"
+        await asyncio.wait([entry.task], timeout=_BRIEF_WAIT_S)
+        value: T | None = entry.value
+        return value
+
+    def forget(self) -> None:
+        """Drop the cached results that a change by the user may have made stale."""
+        self._entries.keep(lambda entry: entry.outlives_changes)
+
+    def _renewed(self, query: Query[T]) -> _CacheEntry:
+        entry = self._entries.get(query.key, lambda: _CacheEntry(query.outlives_changes))
+        is_idle = entry.task is None or entry.task.done()
+        if is_idle and self._now_s() >= entry.expires_at_s:
+            entry.task = self._scope.spawn(self._ask(query, entry), "reading")
+        return entry
+
+    async def _ask(self, query: Query[T], entry: _CacheEntry) -> None:
+        try:
+            entry.value, entry.error = await query.ask(), None
+        except (ClientError, RequestError) as error:
+            entry.error, entry.expires_at_s = error, self._now_s() + _ERROR_KEPT_S
+        else:
+            entry.expires_at_s = self._now_s() + query.ttl_s(entry.value)
