@@ -1,4 +1,4 @@
-"""One Chromium, and one cluster with the shop and its console, for all tests here."""
+"""Fixtures that the browser tests share: Chromium, a cluster with sample data, and its console."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from minikafka.console import open_console
 from minikafka.testing import Cluster
 
 PATIENT = {"broker.session.timeout.ms": 60_000, "replica.lag.time.max.ms": 60_000}
-"""No test here kills a broker, and a slow machine must not look as if one had."""
+"""Long timeouts, so that a slow machine does not look like a broker failure."""
 
 
 @pytest.fixture(scope="module")

@@ -1,12 +1,15 @@
-"""The console's page in Chromium. `window` fails a test at any exception or breach of policy."""
+"""Tests the console's web page in Chromium.
+
+The `window` helper fails a test on any JavaScript exception or Content Security Policy violation.
+"""
 
 import json
 import re
 from functools import partial
 from urllib.parse import urlencode
 
-from harness.console import Visitor
-from long_runs.console.chromium import PHONE, aside, window
+from harness.console import ConsoleClient
+from long_runs.console.chromium import PHONE, in_other_thread, window
 from long_runs.console.pictures import PAGES, visit
 from playwright.sync_api import Page, Route, expect
 
@@ -23,7 +26,7 @@ def submit(page: Page, action: str) -> None:
     expect(dialog.get_by_role("button", name=action, exact=True)).to_have_count(0)
 
 
-def test_every_page_comes_and_fits_a_phone(browser, url):
+def test_every_page_loads_and_fits_a_phone_screen(browser, url):
     with window(browser, **PHONE) as page:
         for name in PAGES:
             visit(page, url, name)
@@ -31,7 +34,7 @@ def test_every_page_comes_and_fits_a_phone(browser, url):
             expect(page.get_by_role("alert")).to_have_count(0)
 
 
-def test_things_move_while_focus_selection_and_scroll_stay(page, url):
+def test_live_updates_keep_focus_selection_and_scroll(page, url):
     page.set_viewport_size({"width": 1200, "height": 400})
     visit(page, url, "topic")
     page.get_by_role("heading", name="Partition 1").select_text()
@@ -44,7 +47,7 @@ def test_things_move_while_focus_selection_and_scroll_stay(page, url):
     assert page.evaluate(state) == ["billing", "Partition 1", True]
 
 
-def test_focus_stays_when_a_notice_comes_and_goes(page, url):
+def test_focus_is_kept_when_a_notice_appears_and_disappears(page, url):
     for name, link in (("topics", "orders"), ("topic", "billing"), ("group", "orders-0")):
         visit(page, url, name)
         page.get_by_role("link", name=link, exact=True).focus()
@@ -56,8 +59,8 @@ def test_focus_stays_when_a_notice_comes_and_goes(page, url):
         assert page.evaluate("document.activeElement.textContent") == link
 
 
-def test_a_page_that_is_hidden_for_long_rests_until_it_is_seen(page, url):
-    # A headless page is never hidden by itself.
+def test_hidden_page_stops_polling_until_it_is_visible(page, url):
+    # A headless browser never hides a page, so the test simulates that.
     hide = """hidden => {
         Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
         document.dispatchEvent(new Event("visibilitychange"));
@@ -83,7 +86,7 @@ def test_a_page_that_is_hidden_for_long_rests_until_it_is_seen(page, url):
         page.clock.fast_forward("01:00")
 
 
-def test_a_topics_life_by_keyboard(page, url, cluster):
+def test_topic_is_created_configured_and_deleted_by_keyboard(page, url, cluster):
     page.goto(f"{url}#/topics")
     page.get_by_role("button", name="New topic").press("Enter")
     page.keyboard.type("typed")
@@ -111,16 +114,16 @@ def test_a_topics_life_by_keyboard(page, url, cluster):
     assert "typed" not in cluster.topics()
 
 
-def test_markup_stays_text_and_a_group_is_reset_after_a_look(page, url, cluster):
+def test_markup_is_shown_as_text_and_offsets_are_reset_after_a_preview(page, url, cluster):
     cluster.create_topic("markup", 1)
     with connect(Producer, cluster.bootstrap) as producer:
         data = MARKUP.encode()
-        aside(lambda: producer.send("markup", data, key=data, headers=[(MARKUP, b"<b>")]))
+        in_other_thread(lambda: producer.send("markup", data, key=data, headers=[(MARKUP, b"<b>")]))
     page.goto(f"{url}#/record?name=markup&partition=0&offset=0")
     expect(page.get_by_text(MARKUP, exact=True)).to_have_count(3)
     options = {"group": MARKUP, "client_id": MARKUP, "start": "earliest"}
     with connect(Consumer, cluster.bootstrap, "markup", **options) as consumer:
-        aside(lambda: (next(iter(consumer)), consumer.commit()))
+        in_other_thread(lambda: (next(iter(consumer)), consumer.commit()))
         page.goto(f"{url}#/groups")
         page.get_by_role("link", name=MARKUP).click()
         expect(page.get_by_text(MARKUP, exact=True)).to_have_count(2)
@@ -132,12 +135,12 @@ def test_markup_stays_text_and_a_group_is_reset_after_a_look(page, url, cluster)
     expect(page.get_by_role("dialog")).to_contain_text("rereads 1")
     with connect(Admin, cluster.bootstrap) as admin:
         stored = partial(admin.list_group_offsets, MARKUP)
-        assert aside(stored) == {TopicPartition("markup", 0): 1}
+        assert in_other_thread(stored) == {TopicPartition("markup", 0): 1}
         submit(page, "Reset")
-        assert aside(stored) == {TopicPartition("markup", 0): 0}
+        assert in_other_thread(stored) == {TopicPartition("markup", 0): 0}
 
 
-def test_a_record_is_followed_written_sent_again_and_exported(page, url, cluster):
+def test_record_is_followed_written_resent_and_exported(page, url, cluster):
     cluster.create_topic("notes", 1)
     follower = page.context.new_page()
     follower.goto(f"{url}#/records?name=notes&order=follow")
@@ -158,12 +161,12 @@ def test_a_record_is_followed_written_sent_again_and_exported(page, url, cluster
     assert [(each["offset"], each["key"]) for each in lines] == [(1, None), (0, None)]
 
 
-def test_fault_19_times_are_entered_in_the_zone_in_which_they_are_shown(page, url, cluster):
+def test_fault_19_times_are_entered_in_the_displayed_time_zone(page, url, cluster):
     cluster.create_topic("times", 1, config={"retention.ms": -1})
     with connect(Producer, cluster.bootstrap) as producer:
         for hour in range(3):
             at_ms = 1_767_225_600_000 + hour * 3_600_000
-            aside(partial(producer.send, "times", b"v", timestamp_ms=at_ms))
+            in_other_thread(partial(producer.send, "times", b"v", timestamp_ms=at_ms))
     page.goto(f"{url}#/records?name=times&order=oldest")
     page.get_by_label(re.compile(r"From time \(Asia/")).fill("2026-01-01T06:30")
     expect(page.locator("tbody time")).to_have_text(
@@ -171,16 +174,16 @@ def test_fault_19_times_are_entered_in_the_zone_in_which_they_are_shown(page, ur
     )
 
 
-def test_fault_9_under_a_proxys_path_with_a_token_and_read_only(page, cluster):
+def test_fault_9_page_works_behind_a_proxy_path_with_a_token_and_read_only(page, cluster):
     options = ConsoleOptions(cluster.bootstrap, token="s3 ü&", read_only=True)
     with ConsoleThread(options) as console:
-        visitor = Visitor(console.url)
-        root = f"http://127.0.0.1:{visitor.port}/tools/kafka/"
+        client = ConsoleClient(console.url)
+        root = f"http://127.0.0.1:{client.port}/tools/kafka/"
 
         def proxy(route: Route) -> None:
             request = route.request
             assert request.url.startswith(root)
-            reply = visitor.request("GET", request.url[len(root) - 1 :], request.headers)
+            reply = client.request("GET", request.url[len(root) - 1 :], request.headers)
             route.fulfill(status=reply.status, headers=dict(reply.headers), body=reply.body)
 
         page.route("**", proxy)
@@ -194,7 +197,7 @@ def test_fault_9_under_a_proxys_path_with_a_token_and_read_only(page, cluster):
         page.unroute_all(behavior="wait")
 
 
-def test_the_first_scene(page, url, cluster):
+def test_commit_scene_runs_to_the_end(page, url, cluster):
     page.goto(f"{url}#/what-if")
     page.get_by_role("link", name="How a record is committed").click()
     for action in ("Start", "Create a topic", "Send the record"):

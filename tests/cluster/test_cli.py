@@ -1,4 +1,4 @@
-"""The command-line tools as their users start them: processes with pipes, beside a real broker."""
+"""Tests the commands as subprocesses with pipes, against a real broker."""
 
 import json
 import os
@@ -24,7 +24,7 @@ Done = subprocess.CompletedProcess[bytes]
 
 
 class Tools:
-    """The tools, told where the broker is."""
+    """Runs commands as subprocesses with the broker's address in their environment."""
 
     def __init__(self, broker: RunningBroker) -> None:
         self.environment = {**os.environ, "MINIKAFKA_BOOTSTRAP_SERVER": broker.bootstrap}
@@ -67,7 +67,7 @@ def tools(shared_broker: RunningBroker) -> Tools:
 # --- records
 
 
-def test_lines_in_and_out(tools: Tools) -> None:
+def test_lines_are_produced_and_consumed(tools: Tools) -> None:
     tools.run("topics", "create", "cli-lines", "-P", "1")
     lines = b"".join(b"line %d\n" % number for number in range(20_000))
     done = tools.run("produce", "cli-lines", "-z", "gzip", "-X", "linger.ms=5", stdin=lines)
@@ -108,7 +108,7 @@ def test_json_round_trip(tools: Tools) -> None:
     assert tools.out("consume", "cli-json", "-p", "1", *times, "-f", "%o ") == "1 2 "
 
 
-def test_bad_lines_and_places_end_with_1(tools: Tools) -> None:
+def test_invalid_input_and_unknown_partitions_exit_with_status_1(tools: Tools) -> None:
     tools.run("topics", "create", "cli-bad", "-P", "1")
     stdin = b'{"value": "good"}\n{"vlaue": "bad"}\n{"value": "never"}\n'
     done = tools.run("produce", "cli-bad", "--json", stdin=stdin, code=1)
@@ -121,7 +121,7 @@ def test_bad_lines_and_places_end_with_1(tools: Tools) -> None:
     assert done.stderr.count(b"\n") == 1
 
 
-def test_a_reader_that_has_seen_enough(tools: Tools) -> None:
+def test_consume_exits_silently_when_stdout_is_closed(tools: Tools) -> None:
     tools.run("topics", "create", "cli-pipe", "-P", "1")
     tools.run("produce", "cli-pipe", stdin=b"0123456789\n" * 200_000)
     with tools.start("consume", "cli-pipe") as consumer:
@@ -137,7 +137,9 @@ def test_a_reader_that_has_seen_enough(tools: Tools) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_commits_and_leaves(tools: Tools, number: signal.Signals) -> None:
+def test_consume_commits_and_leaves_the_group_on_a_signal(
+    tools: Tools, number: signal.Signals
+) -> None:
     topic, group = f"cli-signal-{number}", f"cli-group-{number}"
     tools.run("topics", "create", topic, "-P", "1")
     tools.run("produce", topic, stdin=b"a\nb\n")
@@ -145,14 +147,14 @@ def test_a_signal_commits_and_leaves(tools: Tools, number: signal.Signals) -> No
     assert consumer.stdout is not None
     assert [consumer.stdout.readline() for _ in range(2)] == [b"a\n", b"b\n"]
     consumer.send_signal(number)
-    printed, complaints = consumer.communicate(timeout=DEADLINE_S)
-    assert (consumer.returncode, printed, complaints) == (128 + number, b"", b"")
+    printed, errors = consumer.communicate(timeout=DEADLINE_S)
+    assert (consumer.returncode, printed, errors) == (128 + number, b"", b"")
     (described,) = tools.json("groups", "describe", group)
     assert (described["state"], described["members"]) == ("Empty", [])
     assert [(row["offset"], row["lag"]) for row in described["offsets"]] == [(2, 0)]
 
 
-def test_a_group_from_its_offsets_to_its_end(tools: Tools) -> None:
+def test_group_offsets_are_committed_reset_and_deleted(tools: Tools) -> None:
     topic, group = "cli-reset", "cli-reset-group"
     tools.run("topics", "create", topic, "-P", "1")
     tools.run("produce", topic, stdin=b"".join(b"%d\n" % number for number in range(10)))
@@ -176,7 +178,7 @@ def test_a_group_from_its_offsets_to_its_end(tools: Tools) -> None:
     assert b"GROUP_ID_NOT_FOUND" in done.stderr
 
 
-def test_offsets_of_a_group_at_work_are_not_reset(tools: Tools) -> None:
+def test_offsets_of_an_active_group_cannot_be_reset(tools: Tools) -> None:
     topic, group = "cli-busy", "cli-busy-group"
     tools.run("topics", "create", topic, "-P", "2")
     tools.run("produce", topic, "-p", "1", stdin=b"x\n")
@@ -194,7 +196,7 @@ def test_offsets_of_a_group_at_work_are_not_reset(tools: Tools) -> None:
 # --- topics, configs, the cluster
 
 
-def test_the_life_of_a_topic(tools: Tools) -> None:
+def test_topic_is_created_altered_truncated_and_deleted(tools: Tools) -> None:
     create = ("topics", "create", "cli-life", "-P", "2", "-c", "retention.ms=60000")
     assert tools.json(*create)["partitions"] == 2
     assert b"TOPIC_ALREADY_EXISTS" in tools.run(*create, code=1).stderr
@@ -214,7 +216,7 @@ def test_the_life_of_a_topic(tools: Tools) -> None:
     tools.run("topics", "delete", "cli-life", code=1)
 
 
-def test_configs(tools: Tools) -> None:
+def test_configs_are_altered_and_described(tools: Tools) -> None:
     tools.run("topics", "create", "cli-configs")
     topic = ("topic", "cli-configs")
     tools.run(
@@ -234,7 +236,7 @@ def test_configs(tools: Tools) -> None:
     assert broker["configs"][0]["value"] == "168"
 
 
-def test_the_cluster(tools: Tools, shared_broker: RunningBroker) -> None:
+def test_cluster_actions_describe_the_broker(tools: Tools, shared_broker: RunningBroker) -> None:
     described = tools.json("cluster", "describe")
     assert [(each["id"], each["port"]) for each in described["brokers"]] == [
         (0, shared_broker.port)
@@ -251,7 +253,7 @@ def test_the_cluster(tools: Tools, shared_broker: RunningBroker) -> None:
     assert table[0].split() == ["broker", "api", "key", "min", "max"]
 
 
-def test_nobody_answers(tools: Tools) -> None:
+def test_unreachable_broker_gives_a_one_line_error(tools: Tools) -> None:
     quick = ("-b", "127.0.0.1:1", "-X", "socket.connection.setup.timeout.ms=300")
     done = tools.run("topics", "list", *quick, code=1)
     assert done.stderr.startswith(b"minikafka topics: could not reach a broker at 127.0.0.1:1 (")
@@ -261,7 +263,7 @@ def test_nobody_answers(tools: Tools) -> None:
 # --- storage, and what is on disk
 
 
-def test_format_start_dump(tmp_path: Path) -> None:
+def test_formatted_node_starts_and_its_logs_can_be_dumped(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path)
     broker.format()
     tools = Tools(broker)

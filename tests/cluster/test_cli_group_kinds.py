@@ -1,10 +1,11 @@
-"""`minikafka groups` and `consume` with share groups and streams groups."""
+"""Tests `minikafka groups` and `minikafka consume` with share groups and streams groups."""
 
 from pathlib import Path
 
 from harness.cluster import RunningCluster
 from harness.commands import Commands
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 
 SETTINGS = {
@@ -20,31 +21,31 @@ SETTINGS = {
 }
 
 
-def test_a_queue_and_an_application(tmp_path: Path) -> None:
+def test_share_and_streams_groups_can_be_managed(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, 1, SETTINGS) as cluster:
-        me = Commands(cluster.bootstrap)
-        me.run("topics", "create", "jobs", "-p", 1)
-        me.run("produce", "jobs", stdin=b"0\n1\n2\n3\n4\n")
-        work_on_a_queue(me, cluster)
-        look_at_an_application(me, cluster)
-        assert {each["group"]: each["type"] for each in me.json("groups", "list")} == {
+        cli = Commands(cluster.bootstrap)
+        cli.run("topics", "create", "jobs", "-p", 1)
+        cli.run("produce", "jobs", stdin=b"0\n1\n2\n3\n4\n")
+        check_share_group(cli, cluster)
+        check_streams_group(cli, cluster)
+        assert {each["group"]: each["type"] for each in cli.json("groups", "list")} == {
             "workers": "share",
             "night-shift": "share",
         }
-        assert me.json("groups", "delete", "--regex", ".*") == ["night-shift", "workers"]
-        assert me.json("groups", "list", "--type", "share") == []
+        assert cli.json("groups", "delete", "--regex", ".*") == ["night-shift", "workers"]
+        assert cli.json("groups", "list", "--type", "share") == []
 
 
-def work_on_a_queue(me: Commands, cluster: RunningCluster) -> None:
+def check_share_group(cli: Commands, cluster: RunningCluster) -> None:
     work = ("consume", "jobs", "--share", "workers")
-    assert me.run(*work, "-o", "beginning", "-c", 2).out == "0\n1\n"
-    cluster.until("the backlog", lambda: me.json("groups", "lag")["totalLag"] == 3)
-    (queue,) = me.json("groups", "describe", "workers")
+    assert cli.run(*work, "-o", "beginning", "-c", 2).out == "0\n1\n"
+    cluster.until("the backlog", lambda: cli.json("groups", "lag")["totalLag"] == 3)
+    (queue,) = cli.json("groups", "describe", "workers")
     assert (queue["protocolType"], queue["offsets"][0]["lag"]) == ("share", 3)
-    assert me.run(*work, "-e").out == "2\n3\n4\n"
-    me.run("groups", "reset-offsets", "workers", "--topic", "jobs", "--to-offset", 4, "--execute")
-    assert me.run("groups", "export-offsets", "workers").out == "jobs,0,4\n"
-    me.run(
+    assert cli.run(*work, "-e").out == "2\n3\n4\n"
+    cli.run("groups", "reset-offsets", "workers", "--topic", "jobs", "--to-offset", 4, "--execute")
+    assert cli.run("groups", "export-offsets", "workers").out == "jobs,0,4\n"
+    cli.run(
         "groups",
         "reset-offsets",
         "night-shift",
@@ -54,12 +55,12 @@ def work_on_a_queue(me: Commands, cluster: RunningCluster) -> None:
         "workers",
         "--execute",
     )
-    assert me.run(*work, "-e").out == "4\n"
-    me.run("groups", "delete-offsets", "night-shift", "--topic", "jobs")
-    assert me.json("groups", "describe", "night-shift")[0]["offsets"] == []
+    assert cli.run(*work, "-e").out == "4\n"
+    cli.run("groups", "delete-offsets", "night-shift", "--topic", "jobs")
+    assert cli.json("groups", "describe", "night-shift")[0]["offsets"] == []
 
 
-def look_at_an_application(me: Commands, cluster: RunningCluster) -> None:
+def check_streams_group(cli: Commands, cluster: RunningCluster) -> None:
     topology = streams.Topology(
         subtopologies=[streams.Subtopology(subtopology_id="0", source_topics=["jobs"])]
     )
@@ -74,9 +75,9 @@ def look_at_an_application(me: Commands, cluster: RunningCluster) -> None:
         warmup_tasks=[],
     )
     cluster.until("its task", lambda: cluster.ask(join, 0).active_tasks)
-    (member,) = me.json("groups", "describe", "counting")[0]["members"]
+    (member,) = cli.json("groups", "describe", "counting")[0]["members"]
     assert (member["activeTasks"], member["partitions"]) == (["0_0"], [["jobs", 0]])
-    assert "0_0" in me.run("groups", "describe", "counting", "--members").out
+    assert "0_0" in cli.run("groups", "describe", "counting", "--members").out
     reset = (
         "groups",
         "reset-offsets",
@@ -87,12 +88,12 @@ def look_at_an_application(me: Commands, cluster: RunningCluster) -> None:
         1,
         "--execute",
     )
-    assert "has members" in me.run(*reset, code=1).err
+    assert "has members" in cli.run(*reset, code=1).err
     leave = streams.StreamsGroupHeartbeatRequest(
         group_id="counting", member_id="thread", member_epoch=-1
     )
-    assert cluster.ask(leave, 0).error_code == 0
-    me.run(*reset)
-    (lag,) = me.json("groups", "lag", "counting")["groups"]
+    assert cluster.ask(leave, 0).error_code == ErrorCode.NONE
+    cli.run(*reset)
+    (lag,) = cli.json("groups", "lag", "counting")["groups"]
     assert (lag["protocolType"], lag["lag"]) == ("streams", 4)
-    me.run("groups", "delete", "counting")
+    cli.run("groups", "delete", "counting")

@@ -1,4 +1,4 @@
-"""`minikafka up` as its users start it: brokers come, one dies and comes back, all go."""
+"""Tests `minikafka up` as a subprocess: starting brokers, restarting a killed one, and stopping."""
 
 import os
 import re
@@ -14,6 +14,7 @@ import pytest
 from harness.broker import PROJECT
 from harness.clients import ConfluentKafka, Keyed
 from harness.peer import Peer
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
@@ -21,7 +22,7 @@ PATIENCE_S = 60
 
 
 class Up:
-    """A running `minikafka up` and what it has said."""
+    """A running `minikafka up` process and the lines that it has printed."""
 
     def __init__(self, *words: str) -> None:
         self.process = subprocess.Popen(
@@ -42,12 +43,14 @@ class Up:
             for line in self.process.stdout:
                 self.lines.append(line.rstrip())
 
-    def wait(self, true: Callable[[], object]) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while not true():
+    def wait(self, condition: Callable[[], object]) -> None:
+        def is_met() -> bool:
+            if condition():
+                return True
             assert self.process.poll() is None, self.lines
-            assert time.monotonic() < deadline, self.lines
-            time.sleep(0.01)
+            return False
+
+        wait_until(is_met, what=lambda: f"a condition, with the output {self.lines}")
 
     def wait_for_line(self, pattern: str) -> re.Match[str]:
         self.wait(lambda: any(re.search(pattern, line) for line in self.lines))
@@ -63,15 +66,18 @@ class Up:
 
     def end(self, number: int = signal.SIGTERM) -> int:
         self.process.send_signal(number)
-        try:
-            return self.process.wait(PATIENCE_S)
-        finally:
-            self._listening.join()
+        return self.exit_status()
+
+    def exit_status(self) -> int:
+        """Wait until the process has exited and `lines` holds all of its output."""
+        status = self.process.wait(PATIENCE_S)
+        self._listening.join()
+        return status
 
 
 @pytest.fixture
 def start() -> Iterator[Callable[..., Up]]:
-    """Starts one; what is still running at the end is stopped the hard way."""
+    """Yield a function that starts `minikafka up`. Leftover brokers are killed afterwards."""
     started: list[Up] = []
 
     def begin(*words: str) -> Up:
@@ -95,7 +101,7 @@ def in_sync(address: str, topic: str) -> list[int]:
 
 
 @pytest.mark.parametrize("brokers", [1, 3])
-def test_a_killed_broker_comes_back_and_the_data_stays(
+def test_killed_broker_is_restarted_and_keeps_its_data(
     brokers: int, start: Callable[..., Up], tmp_path: Path
 ) -> None:
     words = ("--brokers", str(brokers), "--dev", "--port", "0", "--data", str(tmp_path))
@@ -122,17 +128,19 @@ def test_a_killed_broker_comes_back_and_the_data_stays(
     assert again.end(signal.SIGINT) == 0
 
 
-def test_a_broker_that_cannot_start_ends_it(start: Callable[..., Up], tmp_path: Path) -> None:
+def test_up_exits_when_a_broker_cannot_start(start: Callable[..., Up], tmp_path: Path) -> None:
     up = start("--brokers", "1", "--data", str(tmp_path), "--override", "num.partitions=no")
-    assert up.process.wait(PATIENCE_S) == 2
+    assert up.exit_status() == 2
     assert any("num.partitions" in line for line in up.lines), up.lines
 
 
-def test_voters_stay_what_they_were(start: Callable[..., Up], tmp_path: Path) -> None:
+def test_changing_the_number_of_voters_is_rejected(
+    start: Callable[..., Up], tmp_path: Path
+) -> None:
     (tmp_path / "broker-1").mkdir()
     (tmp_path / "broker-1/meta.properties").write_text(
         "version=1\ncluster.id=abc\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n"
     )
     up = start("--brokers", "3", "--port", "0", "--data", str(tmp_path))
-    assert up.process.wait(PATIENCE_S) == 1
+    assert up.exit_status() == 1
     assert any("voters 1 to 1" in line for line in up.lines), up.lines

@@ -1,4 +1,6 @@
-"""The `minikafka` command, called in the test's own process: a process costs ten times as much."""
+"""Runs the `minikafka` command inside the test process, which is ten times faster than a
+subprocess.
+"""
 
 import json
 import os
@@ -14,7 +16,7 @@ from harness.broker import PROJECT
 from minikafka.cli.main import main
 
 PATIENT = ("-X", "default.api.timeout.ms=60000")
-"""On an overloaded machine one healthy broker may be so much slower that it counts as down."""
+"""A long timeout, so that a slow broker on an overloaded machine does not count as down."""
 
 
 class Done(NamedTuple):
@@ -24,14 +26,14 @@ class Done(NamedTuple):
 
 
 class Commands:
-    """Commands for one cluster. `options` are given to all but `produce`."""
+    """Runs commands against one cluster. `options` are added to every command except `produce`."""
 
     def __init__(self, bootstrap: str, options: tuple[str, ...] = PATIENT) -> None:
         self.bootstrap = bootstrap
         self.options = options
 
     def run(self, *words: object, stdin: bytes = b"", code: int | None = 0) -> Done:
-        """Run as a script does. The exit code must be `code`, unless that is None."""
+        """Run a command without a terminal. Assert that it exits with `code`, unless None."""
         with _file(stdin) as source, _file() as out, _file() as err:
             with _streams(source, out, err):
                 ended = main(self._words(words))
@@ -43,7 +45,7 @@ class Commands:
         return json.loads(self.run(*words, "--json", code=code).out)
 
     def answering(self, answer: str, *words: object) -> Done:
-        """Run on a terminal, where `answer` has been typed; `err` is what the terminal shows."""
+        """Run a command on a terminal with `answer` typed in. `err` is the terminal's output."""
         ours, theirs = pty.openpty()
         os.write(ours, f"{answer}\n".encode())
         with os.fdopen(theirs) as source, os.fdopen(os.dup(theirs), "w") as err, _file() as out:
@@ -59,7 +61,7 @@ class Commands:
         return Done(ended, printed, shown[:-1].decode())
 
     def in_a_process(self, *words: object) -> str:
-        """What it prints; for a thread beside a running loop, where signals cannot be handled."""
+        """Run a command in a subprocess and return its stdout. This works from any thread."""
         command = [sys.executable, "-m", "minikafka", *self._words(words)]
         return subprocess.check_output(command, stdin=subprocess.DEVNULL, text=True, cwd=PROJECT)
 

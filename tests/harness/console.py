@@ -1,11 +1,12 @@
-"""Asks a console what its page would ask."""
+"""An HTTP client that sends the same requests to a console as its web page does."""
 
 import json
-import time
 from collections.abc import Callable, Mapping
 from http.client import HTTPConnection
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
+
+from harness.waiting import wait_until
 
 PATIENCE_S = 90
 
@@ -22,8 +23,8 @@ class Refused(Exception):
         self.status = reply.status
 
 
-class Visitor:
-    """`get` and `post` return the JSON of the answer, and raise Refused."""
+class ConsoleClient:
+    """A console client. `get` and `post` return the JSON response, or raise Refused."""
 
     def __init__(self, url: str) -> None:
         self.port = urlsplit(url).port or 80
@@ -50,18 +51,27 @@ class Visitor:
         return json.loads(_accepted(self.request("POST", f"/api/{path}", headers, text)))
 
     def until(self, is_so: Callable[[Any], object], path: str, /, **query: object) -> Any:
-        """The first answer that is so; a page asks again and again too."""
-        deadline = time.monotonic() + PATIENCE_S
-        while True:
+        """Poll a GET route until `is_so` accepts the response, and return that response.
+
+        A rejected request is retried, except after an internal server error.
+        """
+
+        def poll() -> Any:
             try:
-                if is_so(answer := self.get(path, **query)):
-                    return answer
+                return self.get(path, **query)
             except Refused as refusal:
                 if refusal.status == 500:
-                    raise
-                answer = refusal
-            assert time.monotonic() < deadline, answer
-            time.sleep(0.05)
+                    raise AssertionError(f"GET {path} failed in the server") from refusal
+                raise
+
+        return wait_until(
+            poll,
+            is_so,
+            what=f"{path} {query}",
+            timeout_s=PATIENCE_S,
+            interval_s=0.05,
+            tolerate=Refused,
+        )
 
 
 def _accepted(reply: Reply) -> bytes:

@@ -1,16 +1,16 @@
-"""The doctor as tests consult it. Getting into a state takes a moment, so they ask again."""
+"""Helpers that run the doctor in tests and wait for a finding to appear."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from harness.broker import RunningBroker
+from harness.waiting import eventually
 from minikafka.doctor import Finding, Report, examine_addresses
 from minikafka.doctor.node_examination import NodeStart, examine_node
 
 PATIENCE_S = 90
 ANSWER_S = 30
-"""For each answer, where no test is about one that does not come."""
+"""The request timeout for tests that do not expect a request to time out."""
 
 
 async def examine(bootstrap: str, *, watch_s: float = 0, **client_options: Any) -> Report:
@@ -27,18 +27,21 @@ def codes(report: Report) -> list[str]:
 
 
 def found(report: Report, code: str) -> Finding:
-    """The first finding or note of this kind."""
+    """Return the first finding or note that has the given code."""
     matching = [each for each in (*report.findings, *report.notes) if each.code == code]
     assert matching, f"no {code} in {report}"
     return matching[0]
 
 
 async def until_found(consult: Callable[[], Awaitable[Report]], *wanted: str) -> Report:
-    """The first report with these findings, among others; without any named, with none at all."""
-    deadline = asyncio.get_running_loop().time() + PATIENCE_S
-    while True:
-        report = await consult()
-        if set(wanted) <= set(codes(report)) if wanted else not report.findings:
-            return report
-        assert asyncio.get_running_loop().time() < deadline, f"{wanted} are not in {report}"
-        await asyncio.sleep(0.2)
+    """Run the doctor until its report contains the `wanted` codes, and return that report.
+
+    If no codes are given, wait for a report without findings.
+    """
+    return await eventually(
+        consult,
+        lambda report: set(wanted) <= set(codes(report)) if wanted else not report.findings,
+        what=f"the findings {wanted}" if wanted else "a report without findings",
+        timeout_s=PATIENCE_S,
+        interval_s=0.2,
+    )

@@ -1,4 +1,4 @@
-"""Install lines, in errors and in the documentation, work although no index has minikafka."""
+"""Tests that the install instructions in errors and docs work although minikafka is on no index."""
 
 import re
 import shlex
@@ -23,13 +23,13 @@ def declared(extra: str) -> list[str]:
 
 
 @pytest.mark.parametrize("extra", REQUIREMENTS)
-def test_the_hint_installs_what_the_extra_does(extra):
+def test_hint_installs_the_requirements_of_the_extra(extra):
     name, _, command = install_hint(extra).partition(": ")
     assert name == f"the extra minikafka[{extra}]"
     assert shlex.split(command) == ["pip", "install", *declared(extra)]
 
 
-def test_nothing_asks_an_index_for_minikafka():
+def test_no_instruction_installs_minikafka_from_an_index():
     by_name = re.compile(r"(pip install|pipx install|uv add) (-\S+ )*['\"]?minikafka(?!\S* @ )")
     patterns = ("*.md", "docs/**/*.md", "minikafka/**/*.py", "clients/**/*.py")
     files = [path for pattern in patterns for path in ROOT.glob(pattern)]

@@ -1,6 +1,6 @@
-"""A console on the shared broker, which is Apache Kafka in `make console`.
+"""Fixtures for a console on the shared broker, which is Apache Kafka in `make console`.
 
-"Fault n" in a test's name is the n-th of those that docs/adr/0047 lists of other consoles.
+"Fault n" in a test's name refers to the n-th fault of other consoles that ADR 47 lists.
 """
 
 import re
@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from harness.broker import RunningBroker
-from harness.console import Visitor
+from harness.console import ConsoleClient
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.testing import BlockingAdmin, BlockingProducer, connect
@@ -16,9 +16,9 @@ from minikafka_client import Admin, Producer
 
 
 @pytest.fixture(scope="module")
-def console(shared_broker: RunningBroker) -> Iterator[Visitor]:
+def console(shared_broker: RunningBroker) -> Iterator[ConsoleClient]:
     with ConsoleThread(ConsoleOptions(shared_broker.bootstrap)) as running:
-        yield Visitor(running.url)
+        yield ConsoleClient(running.url)
 
 
 @pytest.fixture(scope="module")
@@ -34,8 +34,8 @@ def producer(shared_broker: RunningBroker) -> Iterator[BlockingProducer]:
 
 
 @pytest.fixture
-def topic(console: Visitor, request: pytest.FixtureRequest) -> Callable[..., str]:
-    """Makes the test's topic, as the page does."""
+def topic(console: ConsoleClient, request: pytest.FixtureRequest) -> Callable[..., str]:
+    """Return a function that creates the test's topic through the console's API."""
 
     def create(partitions: int = 1, configs: str = "") -> str:
         name = "console-" + re.sub(r"\W", "-", request.node.name)[5:60]

@@ -1,4 +1,4 @@
-"""Who may use a console. No cluster is needed: its address is a port of ours that nobody serves."""
+"""Tests the console's access control. Most tests point the console at an unused local port."""
 
 import re
 import socket
@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from urllib.parse import parse_qs
 
 import pytest
-from harness.console import Visitor
+from harness.console import ConsoleClient
 
 from minikafka.console import ConsoleOptions, ConsoleThread
 from minikafka.console.routes import CHANGES, VIEWS
@@ -23,8 +23,8 @@ def start() -> Iterator[Callable[..., ConsoleThread]]:
         yield lambda **more: running.enter_context(ConsoleThread(ConsoleOptions(bootstrap, **more)))
 
 
-def test_other_sites_neither_read_nor_change(start):
-    console = Visitor(start().url)
+def test_cross_site_requests_are_rejected(start):
+    console = ConsoleClient(start().url)
     own = f"127.0.0.1:{console.port}"
     for foreign in (
         {"Host": f"rebound.example:{console.port}"},
@@ -49,11 +49,11 @@ def test_other_sites_neither_read_nor_change(start):
         assert not any(name.startswith("Access-Control") for name in reply.headers)
 
 
-def test_beyond_this_machine_it_makes_itself_a_token(start):
+def test_console_on_a_public_address_generates_a_token(start):
     assert start().url.startswith("http://127.0.0.1:")
     url = start(host="0.0.0.0").url
     (token,) = parse_qs(url.partition("?")[2])["token"]
-    console = Visitor(url)
+    console = ConsoleClient(url)
     assert len(token) > 50
     for wrong in ({}, {"X-Console-Token": token[:-1]}, {"X-Console-Token": "ü"}):
         assert {console.request("GET", f"/api/{path}", wrong).status for path in VIEWS} == {401}
@@ -62,16 +62,16 @@ def test_beyond_this_machine_it_makes_itself_a_token(start):
     assert console.request("GET", "/api/about", right).status == 200
 
 
-def test_fault_13_read_only_is_the_servers_rule(start):
-    console = Visitor(start(read_only=True).url)
+def test_fault_13_server_enforces_read_only_mode(start):
+    console = ConsoleClient(start(read_only=True).url)
     for path in (*CHANGES, "what-if/begin"):
         reply = console.request("POST", f"/api/{path}", JSON, b"{}")
         assert (reply.status, reply.body) == (403, b"This console is read-only.")
         assert console.request("GET", f"/api/{path}", {}).status == 404
 
 
-def test_only_the_pages_own_files_are_served_and_they_name_no_other_place(start):
-    console = Visitor(start().url)
+def test_only_page_files_are_served_and_their_links_are_relative(start):
+    console = ConsoleClient(start().url)
     for path in ("/../server.py", "/%2e%2e/server.py", "//etc/passwd", "/biome.json"):
         assert console.request("GET", path, {}).status == 404
     page = console.request("GET", "/", {}).body.decode()
@@ -80,7 +80,7 @@ def test_only_the_pages_own_files_are_served_and_they_name_no_other_place(start)
         assert console.request("GET", f"/{address}", {}).status == 200
 
 
-def test_bad_requests_get_a_sentence(console, topic):
+def test_malformed_requests_are_rejected_without_a_server_error(console, topic):
     name = topic()
     for body in (b"", b"[]", b"{" * 10, b"[" * 100_000, b"\xff", b'{"name": "\\ud800"}', b"{}"):
         for path in CHANGES:

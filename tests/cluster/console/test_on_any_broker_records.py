@@ -1,11 +1,11 @@
-"""Reading and writing records through the console."""
+"""Tests reading and writing records through the console."""
 
 import json
 from io import BytesIO
 
 import fastavro
 import pytest
-from harness.console import Refused, Visitor
+from harness.console import ConsoleClient, Refused
 from harness.registry_stand_in import framed, standing_in
 
 from minikafka.console import ConsoleOptions, ConsoleThread
@@ -14,8 +14,8 @@ from minikafka.testing.awaitable import in_thread
 from minikafka_client import Producer, TopicPartition
 
 
-def everything(console: Visitor, name: str, **query: object) -> list[dict]:
-    """Page after page."""
+def everything(console: ConsoleClient, name: str, **query: object) -> list[dict]:
+    """Return the records of all pages."""
     found = []
     while True:
         page = console.get("records", name=name, **query)
@@ -33,7 +33,7 @@ def texts(records: list[dict], part: str = "value") -> list[str | None]:
 @pytest.mark.parametrize("order", ["", "oldest"])
 def test_fault_17_no_record_is_missed_over_several_partitions(console, topic, producer, order):
     name = topic(4)
-    for number in range(170):  # partition 0 has a burst, 3 has nothing
+    for number in range(170):  # Partition 0 gets a burst, and partition 3 stays empty.
         partition = 0 if 40 < number < 120 else number % 3
         producer.post(name, b"%d" % number, partition=partition, timestamp_ms=1000 + number)
     producer.flush()
@@ -56,19 +56,19 @@ def test_fault_4_long_numbers_keep_their_digits(console, topic, producer):
     assert configs["flush.ms"] == str(2**63 - 1)
 
 
-def test_fault_5_a_large_record_is_cut_and_whole_as_a_file(console, topic, producer):
+def test_fault_5_large_record_is_truncated_but_downloads_completely(console, topic, producer):
     name, value = topic(configs="max.message.bytes=6000000"), "é".encode() * 2_500_000
     for each in (b"first", value, b"last"):
         producer.send(name, each)
     assert len(console.download("records", name=name)) < 5000
     large = everything(console, name)[1]["value"]
     assert (large["bytes"], large["isCut"], large["as"]) == (5_000_000, True, "text")
-    place = {"name": name, "partition": 0, "offset": 1}
-    assert len(console.get("record", **place)["value"]["text"]) == 50_000
-    assert console.download("record/part", **place, part="value") == value
+    position = {"name": name, "partition": 0, "offset": 1}
+    assert len(console.get("record", **position)["value"]["text"]) == 50_000
+    assert console.download("record/part", **position, part="value") == value
 
 
-def test_a_download_is_never_a_page(console, topic, producer):
+def test_downloads_are_never_rendered_as_html(console, topic, producer):
     name = topic()
     producer.send(name, b"<!doctype html><script>1</script>")
     for path in ("record/part?partition=0&offset=0&part=value", "records/export?places=0:0"):
@@ -78,7 +78,7 @@ def test_a_download_is_never_a_page(console, topic, producer):
         assert headers["X-Content-Type-Options"] == "nosniff"
 
 
-def test_a_batch_of_countless_headers_is_named_and_passed_over(console, topic, shared_broker):
+def test_batch_with_too_many_headers_is_reported_and_skipped(console, topic, shared_broker):
     name = topic(configs="max.message.bytes=6000000")
     with connect(Producer, shared_broker.bootstrap, compression="gzip") as producer:
         for headers in ([], [("", None)] * 300_001, []):
@@ -89,7 +89,7 @@ def test_a_batch_of_countless_headers_is_named_and_passed_over(console, topic, s
         assert "at offset 1: more than 300000 records and headers" in page["missing"][0]
 
 
-def test_fault_6_a_search_is_bounded_and_goes_on(console, topic, shared_broker):
+def test_fault_6_search_is_bounded_and_can_be_continued(console, topic, shared_broker):
     name = topic()
     with connect(Producer, shared_broker.bootstrap) as producer:
         producer.send(name, b"v", key=b"a Needle")
@@ -104,7 +104,7 @@ def test_fault_6_a_search_is_bounded_and_goes_on(console, topic, shared_broker):
     assert [each["offset"] for each in rest] == ["1", "0"]
 
 
-def test_fault_8_null_empty_and_the_word_null_are_three_things(console, topic):
+def test_fault_8_null_empty_and_the_text_null_are_distinct(console, topic):
     name = topic()
     for kind, text in (("null", ""), ("text", ""), ("text", "null")):
         console.post("record/write", name=name, key=text, keyAs=kind, value=text, valueAs=kind)
@@ -112,7 +112,9 @@ def test_fault_8_null_empty_and_the_word_null_are_three_things(console, topic):
     assert texts(records) == texts(records, "key") == [None, "", "null"]
 
 
-async def test_fault_10_each_record_is_decoded_or_falls_back_alone(shared_broker, topic, producer):
+async def test_fault_10_undecodable_record_does_not_affect_other_records(
+    shared_broker, topic, producer
+):
     schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
     fastavro.schemaless_writer(encoded := BytesIO(), schema, {"id": 2**62 + 1})
     name = await in_thread(topic)
@@ -131,7 +133,9 @@ async def test_fault_10_each_record_is_decoded_or_falls_back_alone(shared_broker
         url = registry.url.replace("://", "://ann:her-secret@")
         options = ConsoleOptions(shared_broker.bootstrap, schema_registry=url)
         with ConsoleThread(options) as running:
-            found = await in_thread(lambda: everything(Visitor(running.url), name, order="oldest"))
+            found = await in_thread(
+                lambda: everything(ConsoleClient(running.url), name, order="oldest")
+            )
     assert "her-secret" not in json.dumps(found)
     good, broken, unknown, protobuf, plain = (each["value"] for each in found)
     assert (json.loads(good["text"]), good["as"]) == ({"id": 2**62 + 1}, "Avro, schema 1")
@@ -155,25 +159,28 @@ def test_fault_11_markers_aborted_and_open_records_are_shown_as_such(console, to
             lambda page: [r["kind"] for r in page["records"]] == kinds[::-1], "records", name=name
         )
         assert [each["kind"] for each in everything(console, name, order="oldest")] == kinds
-        (partition,) = console.until(lambda v: v["rows"][0]["lastStable"], "topic", name=name)[
-            "rows"
-        ]
-        assert (partition["lastStable"], partition["highWatermark"]) == ("4", "5")
+
+        def marks(view: dict) -> list[tuple[str, str]]:
+            return [(each["lastStable"], each["highWatermark"]) for each in view["rows"]]
+
+        console.until(lambda view: marks(view) == [("4", "5")], "topic", name=name)
 
         def held(view: dict) -> list[tuple[str, str]]:
             return [
                 (h["lastStable"], h["transaction"]) for h in view["holds"] if h["topic"] == name
             ]
 
-        view = console.until(lambda view: held(view) == [("4", name)], "transactions")
-        assert (name, "Ongoing") in [(each["id"], each["state"]) for each in view["open"]]
+        def is_open(view: dict) -> bool:
+            return (name, "Ongoing") in [(each["id"], each["state"]) for each in view["open"]]
+
+        console.until(lambda view: held(view) == [("4", name)] and is_open(view), "transactions")
 
 
 def test_fault_12_binary_keys_and_repeated_headers(console, topic):
     name = topic()
     form = {"key": "-9007199254740993", "keyAs": "int64", "value": "00 ff", "valueAs": "hex"}
-    place = console.post("record/write", name=name, headers="a=1\na=2=3", **form)
-    record = console.get("record", name=name, **place, keyAs="int64", valueAs="int32")
+    position = console.post("record/write", name=name, headers="a=1\na=2=3", **form)
+    record = console.get("record", name=name, **position, keyAs="int64", valueAs="int32")
     assert record["key"]["text"] == "-9007199254740993"
     assert (record["value"]["text"], record["value"]["note"]) == (
         "00 ff",
@@ -182,7 +189,7 @@ def test_fault_12_binary_keys_and_repeated_headers(console, topic):
     assert [(key, value["text"]) for key, value in record["headers"]] == [("a", "1"), ("a", "2=3")]
 
 
-def test_fault_16_a_record_is_sent_again_and_exported(console, topic, producer):
+def test_fault_16_record_is_resent_and_exported(console, topic, producer):
     name, headers = topic(3), [("h", None), ("h", b"\xfe")]
     producer.send(name, b"\xff\x00", key=b"", headers=headers, partition=2)
     copy = console.post("record/resend", name=name, partition=2, offset="0", to=name)
@@ -194,7 +201,7 @@ def test_fault_16_a_record_is_sent_again_and_exported(console, topic, producer):
     assert first["headers"] == [["h", None], ["h", {"base64": "/g=="}]]
 
 
-def test_fault_18_following_says_what_a_burst_has_made_it_skip(console, topic, producer):
+def test_fault_18_following_reports_offsets_skipped_in_a_burst(console, topic, producer):
     name = topic(2)
     producer.send(name, b"old", partition=0)
     ends = console.get("records", name=name, order="follow")["ends"]
@@ -205,7 +212,7 @@ def test_fault_18_following_says_what_a_burst_has_made_it_skip(console, topic, p
     assert page["records"][0]["offset"] == "2999"
 
 
-def test_deleted_records_are_passed_over_and_a_link_to_one_says_so(console, topic, producer, admin):
+def test_deleted_records_are_skipped_and_links_to_them_fail(console, topic, producer, admin):
     name = topic()
     producer.send_many(name, [b"%d" % number for number in range(9)])
     admin.delete_records({TopicPartition(name, 0): 7})

@@ -1,4 +1,4 @@
-"""Topics and groups through the console."""
+"""Tests viewing and changing topics and groups through the console."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ from minikafka.testing import connect
 from minikafka_client import Consumer, ResourceType, TopicPartition
 
 
-def test_a_topic_is_made_grown_and_deleted_only_when_confirmed(console, topic, producer):
+def test_topic_is_created_expanded_and_deleted_only_when_confirmed(console, topic, producer):
     name = topic(2)
     console.post("topic/grow", name=name, partitions="14")
     producer.send_many(name, [b"v"] * 3, partition=1)
@@ -42,7 +42,7 @@ def test_fault_2_a_group_may_have_any_name(console, topic, admin, group):
     console.post("group/delete", id=group)
 
 
-def test_fault_3_a_topic_names_its_first_groups_and_counts_the_rest(console, topic, admin):
+def test_fault_3_topic_lists_its_first_groups_and_counts_the_rest(console, topic, admin):
     name = topic()
     for number in range(15):
         admin.alter_group_offsets(f"{name}-{number:02}", {TopicPartition(name, 0): number})
@@ -51,7 +51,7 @@ def test_fault_3_a_topic_names_its_first_groups_and_counts_the_rest(console, top
     console.until(lambda view: view["readers"] == readers, "topic", name=name)
 
 
-def test_fault_14_a_change_of_one_config_leaves_the_others(console, topic, admin):
+def test_fault_14_changing_one_config_keeps_the_others(console, topic, admin):
     name = topic(configs="retention.ms=9007199254740993\nsegment.ms=60000")
 
     def own(configs: list[dict]) -> dict[str, str]:
@@ -66,7 +66,7 @@ def test_fault_14_a_change_of_one_config_leaves_the_others(console, topic, admin
         console.post("topic/configure", name=name, key="retention.ms", value="soon")
 
 
-def test_fault_15_a_reset_stores_what_its_plan_has_shown(console, topic, admin, producer):
+def test_fault_15_reset_commits_the_planned_offsets(console, topic, admin, producer):
     name = topic()
     other = f"{name}-other"
     console.post("topic/create", name=other, partitions=1)
@@ -85,7 +85,7 @@ def test_fault_15_a_reset_stores_what_its_plan_has_shown(console, topic, admin, 
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_a_rebalance_is_told_step_by_step(console, topic, shared_broker, protocol):
+def test_timeline_shows_each_step_of_a_rebalance(console, topic, shared_broker, protocol):
     name = topic(2)
     options = {"heartbeat_interval_ms": 100} if protocol == "classic" else {}
 
@@ -96,16 +96,19 @@ def test_a_rebalance_is_told_step_by_step(console, topic, shared_broker, protoco
     def owns(*counts: int):
         return lambda view: [m["ownsCount"] for m in view["members"]] == list(counts)
 
+    def shows_the_handover(view: dict) -> bool:
+        texts = [each["text"].split(f" {name}-")[0] for each in reversed(view["timeline"])]
+        steps = [each for each in texts if not each.startswith("The group is")]
+        wanted = ["Joined: second.", "first released", "second was assigned"]
+        return owns(1, 1)(view) and steps[-3:] == wanted
+
     with member("first"):
         console.until(lambda view: owns(2)(view) and view["type"] == protocol, "group", id=name)
         with member("second"):
-            view = console.until(owns(1, 1), "group", id=name)
-    steps = [each["text"].split(f" {name}-")[0] for each in reversed(view["timeline"])]
-    told = [each for each in steps if not each.startswith("The group is")]
-    assert told[-3:] == ["Joined: second.", "first released", "second was assigned"]
+            console.until(shows_the_handover, "group", id=name)
 
 
-def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, producer):
+def test_share_group_shows_its_backlog_and_can_be_reset(console, topic, admin, producer):
     name = topic()
     producer.send_many(name, [b"job"] * 7)
     admin.alter_share_group_offsets(name, {TopicPartition(name, 0): 2})
@@ -119,9 +122,7 @@ def test_a_queue_shows_its_backlog_and_can_be_reset(console, topic, admin, produ
     console.until(lambda view: backlog(view) == [("0", "7")], "group", id=name)
 
 
-def test_a_streams_group_shows_who_runs_a_task_and_who_stands_by(
-    console, topic, admin, shared_broker
-):
+def test_streams_group_shows_active_and_standby_tasks(console, topic, admin, shared_broker):
     name = topic()
     at_once = {"streams.initial.rebalance.delay.ms": 0, "streams.assignment.interval.ms": 0}
     admin.alter_configs(ResourceType.GROUP, name, {"streams.num.standby.replicas": 1, **at_once})
@@ -134,7 +135,7 @@ def test_a_streams_group_shows_who_runs_a_task_and_who_stands_by(
         streams.StreamsGroupHeartbeatRequest, group_id=name, rebalance_timeout_ms=60_000, **tasks
     )
     topology = streams.Topology(subtopologies=[part])
-    admin.list_group_offsets(name)  # until there is a coordinator
+    admin.list_group_offsets(name)  # This waits until the group has a coordinator.
 
     def has_both(view: dict) -> bool:
         found = sorted((each["owns"], each["standbys"]) for each in view["members"])
@@ -151,7 +152,7 @@ def test_a_streams_group_shows_who_runs_a_task_and_who_stands_by(
     assert view["type"] == "streams"
 
 
-def test_the_cluster_and_its_access(console, admin):
+def test_cluster_health_and_access_views(console, admin):
     cluster = console.until(lambda view: view["quorum"], "cluster")
     assert [each["role"] for each in cluster["brokers"]] == ["active controller"]
     assert console.get("health")["summary"]

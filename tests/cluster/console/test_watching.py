@@ -1,13 +1,14 @@
-"""The console on a cluster that changes, and how little it asks."""
+"""Tests the console on a cluster with failures, and that an idle console sends no requests."""
 
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
-from harness.console import PATIENCE_S, Refused, Visitor
+from harness.console import PATIENCE_S, ConsoleClient, Refused
+from harness.waiting import wait_until
 
 from minikafka.console import ConsoleOptions, ConsoleThread, open_console
 from minikafka.console.routes import VIEWS
@@ -22,12 +23,12 @@ def three() -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def watching(three: Cluster) -> Iterator[Visitor]:
+def watching(three: Cluster) -> Iterator[ConsoleClient]:
     with open_console(three) as console:
-        yield Visitor(console.url)
+        yield ConsoleClient(console.url)
 
 
-def test_faults_1_and_20_a_dead_controller_is_marked_and_the_rest_is_shown(three, watching):
+def test_faults_1_and_20_dead_controller_is_marked_and_other_data_is_shown(three, watching):
     dead = three.controller()
     alive = [node for node in three.addresses if node != dead]
     with connect(Admin, three.bootstrap) as admin, connect(Producer, three.bootstrap) as producer:
@@ -36,27 +37,41 @@ def test_faults_1_and_20_a_dead_controller_is_marked_and_the_rest_is_shown(three
         producer.send_many("alone", [b"v"] * 2, partition=1)
         producer.send_many("t", [b"v"] * 2, partition=0)
     watching.until(bool, "topic", name="alone")
-    assert watching.until(lambda view: view["quorum"], "cluster")["quorum"]["leader"] == dead
+
+    def quorum_leader(view: dict) -> int | None:
+        return view["quorum"] and view["quorum"]["leader"]
+
+    def shows_the_failover(view: dict) -> bool:
+        fenced = [each["id"] for each in view["brokers"] if each["state"] == "fenced"]
+        return (view["offline"], fenced, quorum_leader(view)) == (1, [dead], three.controller())
+
+    def events(view: dict) -> set[str]:
+        return {each["text"] for each in view["timeline"]}
+
+    def shows_the_new_leader(view: dict) -> bool:
+        ends = [each["logEnd"] for each in view["rows"][0]["replicas"]]
+        wanted = {f"Broker {dead} is fenced.", f"Broker {alive[0]} now leads t-0."}
+        return ends == [None, "2", "2"] and wanted <= events(view)
+
+    def shows_no_leader(view: dict) -> bool:
+        state = view["rows"][0]["leader"], view["rows"][0]["highWatermark"]
+        return state == (-1, None) and "No leader for alone-0." in events(view)
+
+    def skips_the_offline_partition(page: dict) -> bool:
+        missing = ["alone-0: skipped because no leader responded."]
+        return (len(page["records"]), page["missing"]) == (2, missing)
+
+    watching.until(lambda view: quorum_leader(view) == dead, "cluster")
+
     with three.faults.kill(dead):
-        view = watching.until(lambda view: view["offline"] == 1 and view["quorum"], "cluster")
-        assert view["quorum"]["leader"] == three.controller()
-        assert [each["id"] for each in view["brokers"] if each["state"] == "fenced"] == [dead]
-
-        def ends(view: dict) -> list[str | None]:
-            return [each["logEnd"] for each in view["rows"][0]["replicas"]]
-
-        topic = watching.until(lambda view: ends(view) == [None, "2", "2"], "topic", name="t")
-        told = {each["text"] for each in topic["timeline"]}
-        assert {f"Broker {dead} is fenced.", f"Broker {alive[0]} now leads t-0."} <= told
-        topic = watching.get("topic", name="alone")
-        assert (topic["rows"][0]["leader"], topic["rows"][0]["highWatermark"]) == (-1, None)
-        assert "No leader for alone-0." in {each["text"] for each in topic["timeline"]}
-        records = watching.until(lambda page: len(page["records"]) == 2, "records", name="alone")
-        assert records["missing"] == ["alone-0: skipped because no leader responded."]
+        watching.until(shows_the_failover, "cluster")
+        watching.until(shows_the_new_leader, "topic", name="t")
+        watching.until(shows_no_leader, "topic", name="alone")
+        watching.until(skips_the_offline_partition, "records", name="alone")
         watching.until(lambda health: health["findings"], "health")
 
 
-def test_fault_7_a_compacted_topic_is_read_over_its_holes(three, watching):
+def test_fault_7_compacted_topic_is_read_across_offset_gaps(three, watching):
     config = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0, "segment.ms": 1000}
     three.create_topic("holes", 1, replication_factor=1, config=config)
     with connect(Producer, three.bootstrap) as producer:
@@ -66,21 +81,23 @@ def test_fault_7_a_compacted_topic_is_read_over_its_holes(three, watching):
         producer.send("holes", b"v", key=b"d")
     three.advance("1m")
     kept = ["0", "20000", "20001", "20002"]
+
+    def is_only_page(offsets: list[str], page: dict) -> bool:
+        return not page["next"] and [each["offset"] for each in page["records"]] == offsets
+
     for order, offsets in (("oldest", kept), ("", kept[::-1])):
-        page = watching.until(lambda page: not page["next"], "records", name="holes", order=order)
-        assert [each["offset"] for each in page["records"]] == offsets
+        watching.until(partial(is_only_page, offsets), "records", name="holes", order=order)
 
 
-def test_without_a_page_it_has_no_connection_and_a_scene_ends(three):
+def test_idle_console_disconnects_and_ends_its_scene(three):
     def wait_until_alone() -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while three.clients():
-            assert time.monotonic() < deadline, three.clients()
-            time.sleep(0.05)
+        wait_until(
+            three.clients, lambda clients: not clients, what="no clients", timeout_s=PATIENCE_S
+        )
 
     wait_until_alone()
     with ConsoleThread(ConsoleOptions(three.bootstrap, idle_s=2), three) as running:
-        console, asked = Visitor(running.url), three.faults.observe("ApiVersions")
+        console, asked = ConsoleClient(running.url), three.faults.observe("ApiVersions")
         console.request("GET", "/", {})
         assert asked.hits == 0
         console.post("what-if/begin", name="free-play")
@@ -88,19 +105,19 @@ def test_without_a_page_it_has_no_connection_and_a_scene_ends(three):
         console.post("what-if/fault", node=2, fault="pause")
         assert "what-if" in three.topics()
         wait_until_alone()
-        assert "what-if" not in three.topics()
+        wait_until(lambda: "what-if" not in three.topics(), what="the scene's topic to be deleted")
         connections = asked.hits
-        three.assert_no_records("what-if", during="1s")  # time for a request that must not come
+        three.assert_no_records("what-if", during="1s")  # No request may arrive in this time.
         assert (asked.hits, three.clients()) == (connections, [])
 
 
-def test_up_starts_it_along_and_no_credential_reaches_the_page():
+def test_up_serves_the_console_without_exposing_credentials():
     words = "up --security scram-sha-512 --user ann=her-secret --brokers 1 --port 0 --console"
     command = [sys.executable, "-m", "minikafka.cli.main", *words.split()]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as up:
         try:
             ready = json.loads(up.stdout.readline())
-            console = Visitor(ready["console"])
+            console = ConsoleClient(ready["console"])
             console.post("topic/create", name="t")
             console.post("record/write", name="t", key="", value="")
             told = [console.download("access", kind=each) for each in ("users", "rights", "quotas")]

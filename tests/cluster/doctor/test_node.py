@@ -1,4 +1,4 @@
-"""What a node's server.properties leads to on its machine: directories, voters, open files."""
+"""Tests the doctor's checks of a local node: directories, voters and open files."""
 
 import os
 import resource
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.own_broker
 
 @pytest.fixture(scope="module")
 def used(tmp_path_factory: pytest.TempPathFactory) -> RunningBroker:
-    """A node that has run and is stopped."""
+    """Return a node that has run once and is now stopped."""
     with RunningBroker(tmp_path_factory.mktemp("used")) as node:
         node.stop()
     return node
@@ -29,7 +29,7 @@ def used(tmp_path_factory: pytest.TempPathFactory) -> RunningBroker:
 
 @pytest.fixture
 def node(used: RunningBroker, tmp_path: Path) -> Iterator[RunningBroker]:
-    """A copy of it."""
+    """Yield a node that has a copy of the stopped node's data."""
     copy = RunningBroker(tmp_path)
     subprocess.run(["cp", "-a", used.log_dir, copy.log_dir], check=True)
     yield copy
@@ -40,13 +40,13 @@ def state_of(directory: Path) -> dict[Path, tuple[int, int]]:
     return {each: (each.stat().st_mtime_ns, each.stat().st_size) for each in directory.rglob("*")}
 
 
-async def test_a_node_that_is_merely_stopped_and_nothing_is_changed(node: RunningBroker) -> None:
+async def test_stopped_node_is_reported_and_its_files_are_unchanged(node: RunningBroker) -> None:
     before = state_of(node.directory)
     assert codes(await examine_at_home(node)) == ["not-running"]
     assert state_of(node.directory) == before
 
 
-async def test_a_volume_of_another_cluster_or_node(
+async def test_volume_of_another_cluster_or_node_is_reported(
     node: RunningBroker, shared_broker: RunningBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert codes(await examine_at_home(node, cluster_id=new_id())) == ["another-cluster"]
@@ -65,17 +65,15 @@ async def test_a_volume_of_another_cluster_or_node(
     assert codes(await examine_at_home(node)) == ["another-cluster"]
 
 
-async def test_data_of_another_user(node: RunningBroker) -> None:
+async def test_data_owned_by_another_user_is_reported(node: RunningBroker) -> None:
     report = await examine_at_home(node, user=User.of(os.geteuid() + 4321))
     assert codes(report) == ["not-writable"]
 
 
-async def test_files_that_root_has_left_among_the_users(
-    node: RunningBroker, tmp_path: Path
-) -> None:
-    """It was once started with sudo."""
+async def test_single_file_owned_by_root_is_reported(node: RunningBroker, tmp_path: Path) -> None:
+    """The node was once started with sudo, which left a file that root owns."""
     if os.geteuid():
-        pytest.skip("only root gives files away")
+        pytest.skip("only root can change the owner of a file")
     for path in (node.log_dir, *node.log_dir.rglob("*")):
         os.chown(path, 4321, 4321)
     segment = next(node.log_dir.glob("*/*.log"))
@@ -83,16 +81,16 @@ async def test_files_that_root_has_left_among_the_users(
     assert str(segment) in found(await examine_at_home(node), "not-writable").subjects
 
 
-async def test_a_disk_that_is_full_and_then_read_only(tmp_path: Path) -> None:
+async def test_full_disk_and_read_only_disk_are_reported(tmp_path: Path) -> None:
     node = RunningBroker(tmp_path)
     with small_disk(node.log_dir, 1 << 20) as disk:
         disk.fill(leave_bytes=8192)
         assert codes(await examine_at_home(node)) == ["disk-full"]
-        subprocess.run(["mount", "-o", "remount,ro", node.log_dir], check=True)  # noqa: ASYNC221 -- at once
+        subprocess.run(["mount", "-o", "remount,ro", node.log_dir], check=True)  # noqa: ASYNC221 -- it is quick
         assert codes(await examine_at_home(node))[0] == "read-only"
 
 
-async def test_a_partition_that_was_set_aside(node: RunningBroker, tmp_path: Path) -> None:
+async def test_stray_partition_directory_is_reported(node: RunningBroker, tmp_path: Path) -> None:
     with RunningBroker(tmp_path / "other") as other:
         async with Admin(other.bootstrap) as admin:
             await admin.create_topic(NewTopic("orders", 1))
@@ -103,10 +101,10 @@ async def test_a_partition_that_was_set_aside(node: RunningBroker, tmp_path: Pat
     assert "orders-0." in report.summary
 
 
-async def test_voters_that_cannot_be_reached(
+async def test_unreachable_voters_are_reported(
     node: RunningBroker, shared_broker: RunningBroker
 ) -> None:
-    """Two are added to the list of a node that has data; one is down, one has the wrong port."""
+    """Two voters are added to a node with data. One is down, and one has the wrong port."""
     down = f"127.0.0.1:{free_port()}"
     voters = f"0@127.0.0.1:{node.controller_port},1@{down},2@{shared_broker.bootstrap}"
     report = await examine_at_home(node, overrides=[f"controller.quorum.voters={voters}"])
@@ -115,7 +113,7 @@ async def test_voters_that_cannot_be_reached(
     assert "a broker's listener, not a controller's" in found(report, "no-majority").problem
 
 
-async def test_a_node_that_waits_for_a_majority(tmp_path: Path) -> None:
+async def test_node_waiting_for_a_majority_is_reported(tmp_path: Path) -> None:
     node, down = RunningBroker(tmp_path), f"127.0.0.1:{free_port()}"
     voters = f"0@127.0.0.1:{node.controller_port},1@{down},2@kafka..invalid:{free_port()}"
     node.configure({"controller.quorum.voters": voters})
@@ -128,9 +126,11 @@ async def test_a_node_that_waits_for_a_majority(tmp_path: Path) -> None:
     assert "cannot be resolved" in report.summary
 
 
-async def test_few_descriptors_and_leaked_connections(own_broker: RunningBroker) -> None:
+async def test_low_file_limit_and_leaked_connections_are_reported(
+    own_broker: RunningBroker,
+) -> None:
     if not hasattr(resource, "prlimit"):
-        pytest.skip("the process is looked at on Linux only")
+        pytest.skip("the doctor inspects processes only on Linux")
     assert not (await examine_at_home(own_broker)).findings
     resource.prlimit(own_broker.pid, resource.RLIMIT_NOFILE, (1024, 1024))
     assert "limit of open files is 1024" in (await examine_at_home(own_broker)).summary
@@ -138,7 +138,7 @@ async def test_few_descriptors_and_leaked_connections(own_broker: RunningBroker)
         for _ in range(530):
             stack.enter_context(socket.create_connection((own_broker.host, own_broker.port)))
         with own_broker.connect() as last:
-            last.api_versions()  # all before it have been accepted
+            last.api_versions()  # The earlier connections have now been accepted.
         finding = found(await examine_at_home(own_broker), "open-files")
     assert "of them are connections" in finding.problem
     assert "max.connections.per.ip" in finding.remedy

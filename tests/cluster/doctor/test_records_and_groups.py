@@ -1,4 +1,4 @@
-"""One broker whose settings, records, clock or consumers are wrong, and one whose are right."""
+"""Tests the doctor's findings about settings, retention, clocks and groups on a single broker."""
 
 import asyncio
 import random
@@ -14,6 +14,7 @@ from harness.examinations import codes, examine, found, until_found
 from harness.peer import Peer
 
 from minikafka.doctor import Report, examine_cluster
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatRequest,
     Subtopology,
@@ -40,7 +41,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
 
 @pytest.fixture
 async def admin(broker: RunningBroker) -> AsyncIterator[Admin]:
-    """Leaves the broker without topics."""
+    """Yield an admin client, and delete all topics after the test."""
     async with Admin(broker.bootstrap) as client:
         yield client
         for name in await client.list_topics():
@@ -55,7 +56,7 @@ async def write(broker: RunningBroker, topic: str, *times_ms: int, size: int = 1
             await producer.send(topic, value, partition=partition, timestamp_ms=time_ms)
 
 
-async def test_internal_topics_that_want_three_brokers(tmp_path: Path) -> None:
+async def test_internal_topics_with_too_many_replicas_are_reported(tmp_path: Path) -> None:
     keys = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"]
     settings = {f"{key}.replication.factor": "3" for key in keys}
     with RunningBroker(tmp_path, settings) as alone:
@@ -82,7 +83,9 @@ async def test_internal_topics_that_want_three_brokers(tmp_path: Path) -> None:
         ({"cleanup.policy": "delete"}, lambda now: [now - 10 * DAY_MS, now], None, ""),
     ],
 )
-async def test_times_that_defeat_retention(broker, admin, configs, times, code, words) -> None:
+async def test_timestamps_that_break_retention_are_reported(
+    broker, admin, configs, times, code, words
+) -> None:
     configs = configs | {"message.timestamp.after.max.ms": 2**63 - 1}
     topic = f"events-{random.getrandbits(32)}"
     await admin.create_topic(NewTopic(topic, 1, configs=configs))
@@ -92,7 +95,9 @@ async def test_times_that_defeat_retention(broker, admin, configs, times, code, 
     assert words in report.summary
 
 
-async def test_sizes_that_defeat_retention(broker: RunningBroker, admin: Admin) -> None:
+async def test_size_limits_that_break_retention_are_reported(
+    broker: RunningBroker, admin: Admin
+) -> None:
     ((directory),) = await admin.describe_log_dirs(broker.node_id)
     await admin.create_topic(NewTopic("spread", 4, configs={"retention.bytes": 100_000}))
     await write(broker, "spread", *[now_ms()] * 4, size=90_000)
@@ -111,7 +116,9 @@ async def test_sizes_that_defeat_retention(broker: RunningBroker, admin: Admin) 
     }
 
 
-async def test_records_that_are_gone(broker: RunningBroker, admin: Admin) -> None:
+async def test_topic_whose_records_were_all_deleted_is_noted(
+    broker: RunningBroker, admin: Admin
+) -> None:
     await admin.create_topic(NewTopic("gone", 1))
     await write(broker, "gone", now_ms())
     await admin.delete_records({TopicPartition("gone", 0): -1})
@@ -123,15 +130,15 @@ async def test_records_that_are_gone(broker: RunningBroker, admin: Admin) -> Non
 @pytest.mark.parametrize(
     ("ahead_ms", "words"), [(-2 * HOUR_MS, "2 hours behind"), (30 * DAY_MS, "30 days ahead")]
 )
-async def test_clocks_that_differ(broker: RunningBroker, ahead_ms: int, words: str) -> None:
-    WALL_TIME_NS.set(lambda: time.time_ns() - ahead_ms * 1_000_000)  # in this task alone
+async def test_clock_skew_is_reported(broker: RunningBroker, ahead_ms: int, words: str) -> None:
+    WALL_TIME_NS.set(lambda: time.time_ns() - ahead_ms * 1_000_000)  # This task only.
     report = await examine(broker.bootstrap)
     assert codes(report) == ["clock"]
     assert words in report.summary
 
 
 async def too_slow(bootstrap: str, topic: str) -> None:
-    """Needs more than its max.poll.interval.ms for each record."""
+    """Run a consumer that takes longer than its max.poll.interval.ms for each record."""
     consumer = aiokafka.AIOKafkaConsumer(
         topic,
         bootstrap_servers=bootstrap,
@@ -160,7 +167,9 @@ async def keep_writing(producer: Producer, topic: str) -> None:
             await asyncio.sleep(0.2)
 
 
-async def test_groups_that_stand_among_one_that_works(broker: RunningBroker, admin: Admin) -> None:
+async def test_stalled_groups_are_reported_and_a_healthy_group_is_not(
+    broker: RunningBroker, admin: Admin
+) -> None:
     at = broker.bootstrap
     for topic in ("old", "held", "busy"):
         await admin.create_topic(NewTopic(topic, 1))
@@ -201,7 +210,7 @@ async def test_groups_that_stand_among_one_that_works(broker: RunningBroker, adm
     assert "idle" in found(report, "no-members").subjects
 
 
-async def test_a_queue_that_stands_and_a_streams_group_without_its_topic(
+async def test_stalled_share_group_and_unready_streams_group_are_reported(
     broker: RunningBroker, admin: Admin
 ) -> None:
     await admin.create_topic(NewTopic("jobs", 1))
@@ -219,11 +228,11 @@ async def test_a_queue_that_stands_and_a_streams_group_without_its_topic(
         warmup_tasks=[],
     )
     async with ShareConsumer(broker.bootstrap, "jobs", group="workers", start="earliest") as worker:
-        await anext(aiter(worker))  # and never finishes it
+        await anext(aiter(worker))  # The record is never acknowledged.
 
         async def consult() -> Report:
             with Peer(broker.host, broker.port, 30) as peer:
-                assert peer.call(join, 0).error_code == 0
+                assert peer.call(join, 0).error_code == ErrorCode.NONE
             return await examine(broker.bootstrap, watch_s=WATCH_S)
 
         report = await until_found(consult, "queue-stands", "streams-group-not-ready")

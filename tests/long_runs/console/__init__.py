@@ -1,1 +1,1 @@
-"""The console in a real browser: its pictures, and what it costs on a huge cluster."""
+"""Long console runs in a real browser: scenes, screenshots, and the load on a huge cluster."""

@@ -1,4 +1,4 @@
-"""The Chromium on the PATH, driven by Playwright. `python -m` on this module installs it."""
+"""Drives the Chromium on the PATH with Playwright. Running this module installs Chromium."""
 
 import shutil
 import subprocess
@@ -24,7 +24,7 @@ def executable() -> str | None:
 
 @contextmanager
 def chromium() -> Iterator[Browser]:
-    """Raises RuntimeError if there is none."""
+    """Launch Chromium. Raises RuntimeError if it is not installed."""
     if (path := executable()) is None:
         raise RuntimeError("chromium is not installed (Debian: apt-get install chromium)")
     expect.set_options(timeout=PATIENCE_MS)
@@ -35,15 +35,15 @@ def chromium() -> Iterator[Browser]:
         )
 
 
-def aside(call: Callable[[], T]) -> T:
-    """Call it in another thread: this one has Playwright's loop, in which clients do not block."""
+def in_other_thread(call: Callable[[], T]) -> T:
+    """Run `call` in another thread, because blocking clients fail on Playwright's event loop."""
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(call).result()
 
 
 @contextmanager
 def window(browser: Browser, **options: Any) -> Iterator[Page]:
-    """A page in a profile of its own. An exception in it or a breach of its policy is a failure."""
+    """Open a page in a new profile. A script error or a policy violation fails the test."""
     faults: list[str] = []
 
     def note(message: ConsoleMessage) -> None:

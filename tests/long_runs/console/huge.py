@@ -1,8 +1,9 @@
-"""`python -m long_runs.console.huge`: 10,000 partitions, 10,000 groups and records of 5 MB.
+"""Measures the console on a cluster with 10,000 partitions, 10,000 groups and 5 MB records.
 
-It prints how long each page takes in a console that has just started, and what the broker spends:
-once when the page is opened, and for as long as it stays open. It ends with 1 if a target is
-missed. Times mean something on a quiet machine only; the pictures go to build/console.
+Run it with `python -m long_runs.console.huge`. It prints how long each page takes to load in a new
+console, and the broker's CPU use when the page opens and while it stays open. It exits with status
+1 if a target is missed. The times are only meaningful on an idle machine. Screenshots are written
+to build/console.
 """
 
 # ruff: noqa: T201 -- a program's output
@@ -18,7 +19,7 @@ from functools import partial
 
 from playwright.sync_api import Browser, expect
 
-from long_runs.console.chromium import aside, chromium, window
+from long_runs.console.chromium import chromium, in_other_thread, window
 from long_runs.console.pictures import take, take_everywhere
 from minikafka.experiments.lab.meters import cpu_s
 from minikafka.operations import Survey
@@ -29,7 +30,7 @@ FIRST_VIEW_S = 1.0
 CORE_SHARE = 0.02
 OPENING_S = 20
 SMALL = ("small-topic", "small-group")
-"""Measured before the cluster grows: the smaller it is, the more often it is asked."""
+"""These pages are measured before the cluster grows, because small clusters are polled more."""
 PAGES = {
     "small-topic": ("topic?name=small", "high watermark"),
     "small-group": ("group?id=small", "small-11"),
@@ -71,7 +72,7 @@ async def fill(bootstrap: str) -> None:
 
 @contextmanager
 def console_process(bootstrap: str) -> Iterator[tuple[str, int]]:
-    """Its address and process id."""
+    """Run a console in a subprocess, and yield its URL and process id."""
     words = [sys.executable, "-m", "minikafka.cli.main", "console", "-b", bootstrap, "--port", "0"]
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -92,7 +93,7 @@ def peak_megabytes(pid: int) -> int:
 
 
 def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle: float) -> bool:
-    """Whether the page meets its targets."""
+    """Measure one page and return whether it meets its targets."""
     (address, text), broker = PAGES[name], list(cluster.pids.values())
     with console_process(cluster.bootstrap) as (url, pid), window(browser) as page:
         began_s, both_s, broker_s = time.monotonic(), cpu_s([pid, *broker]), cpu_s(broker)
@@ -114,14 +115,14 @@ def measure(browser: Browser, cluster: Cluster, name: str, seconds: float, idle:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=120, help="for each page (default: 120)")
-    parser.add_argument("--page", action="append", choices=PAGES, help="only this one")
+    parser.add_argument("--seconds", type=float, default=120, help="time per page (default: 120)")
+    parser.add_argument("--page", action="append", choices=PAGES, help="measure only this page")
     options = parser.parse_args()
     pages, met = options.page or PAGES, []
     print("page          first view   its CPU    broker: opening  broker: open  console's peak")
     with Cluster(1) as cluster, chromium() as browser:
         for grow, is_small in ((begin, True), (fill, False)):
-            aside(partial(asyncio.run, grow(cluster.bootstrap)))
+            in_other_thread(partial(asyncio.run, grow(cluster.bootstrap)))
             if not (chosen := [name for name in pages if (name in SMALL) == is_small]):
                 continue
             time.sleep(OPENING_S)

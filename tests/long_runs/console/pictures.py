@@ -1,6 +1,7 @@
-"""`python -m long_runs.console.pictures`: renews README's picture, and takes one of every page.
+"""Updates the README's screenshot and takes a screenshot of every console page.
 
-The others go to build/console, to be looked at after a change: no test can tell what is ugly.
+Run it with `python -m long_runs.console.pictures`. The screenshots are written to build/console.
+Review them after changing the page, because no test checks its appearance.
 """
 
 from pathlib import Path
@@ -28,7 +29,7 @@ PAGES = {
     "access": ("access", "SCRAM-SHA-512"),
     "what-if": ("what-if", "Free play"),
 }
-"""Each view of the shop: its address, and a text that shows that it has come."""
+"""For each view of the sample cluster, its URL fragment and a text that shows it has loaded."""
 
 
 def visit(page: Page, url: str, name: str) -> None:
@@ -38,12 +39,12 @@ def visit(page: Page, url: str, name: str) -> None:
 
 
 def take(page: Page, name: str) -> None:
-    page.wait_for_timeout(1200)  # for what is loaded apart
+    page.wait_for_timeout(1200)  # Some parts of the page load separately.
     page.screenshot(path=GALLERY / f"{name}.png", full_page=True, animations="disabled")
 
 
 def take_everywhere(browser: Browser, url: str, suffix: str, *addresses: str) -> None:
-    """On a desktop, and in the dark on a phone."""
+    """Take screenshots at desktop size, and at phone size with the dark theme."""
     for device, options in (("", {}), ("-phone", PHONE | {"color_scheme": "dark"})):
         with window(browser, **options) as page:
             for address in addresses:
@@ -53,11 +54,11 @@ def take_everywhere(browser: Browser, url: str, suffix: str, *addresses: str) ->
 
 
 def _front_page(browser: Browser, url: str, cluster: Cluster) -> None:
-    """A topic while one of its followers lags."""
+    """Take the README's screenshot, which shows a topic with a lagging follower."""
     size = {"viewport": {"width": 1280, "height": 720}, "device_scale_factor": 1.5}
     with window(browser, **size) as page:
         visit(page, url, "topic")
-        page.wait_for_timeout(24_000)  # the chart fills
+        page.wait_for_timeout(24_000)  # Let the chart fill.
         leader, follower = (node for node in cluster.addresses if node != cluster.controller())
         with cluster.faults.slow(leader, peers=follower, latency="0.25s"):
             page.wait_for_timeout(3000)

@@ -1,16 +1,17 @@
-"""Every scene in Chromium: it shows its effect, and leaves the cluster as it has found it.
+"""Runs every guided scene in Chromium, and checks its outcome and that it restores the cluster.
 
-pytest collects this file only when it is named, as by `make console`. Each step leaves a picture.
+pytest collects this file only when it is named explicitly, as `make console` does. Each step saves
+a screenshot.
 """
 
 import re
 from collections.abc import Iterator
 
 import pytest
-from harness.console import Visitor
+from harness.console import ConsoleClient
 from playwright.sync_api import Browser, Page, expect
 
-from long_runs.console.chromium import aside, chromium, window
+from long_runs.console.chromium import chromium, in_other_thread, window
 from long_runs.console.pictures import GALLERY
 from minikafka.console import open_console
 from minikafka.console.what_if.glossary import TERMS
@@ -18,8 +19,8 @@ from minikafka.console.what_if.scenes import SCENES
 from minikafka.testing import Cluster, connect
 from minikafka_client import Admin
 
-Told = list[dict]
-"""What the page was sent at each step."""
+SceneSteps = list[dict]
+"""The scene state that the server sent at each step."""
 
 
 @pytest.fixture(scope="module")
@@ -35,19 +36,19 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def stage(browser: Browser, cluster: Cluster) -> Iterator[tuple[Page, Visitor]]:
+def stage(browser: Browser, cluster: Cluster) -> Iterator[tuple[Page, ConsoleClient]]:
     def state() -> object:
         topics = {
             name: [(p.leader, sorted(p.isr)) for p in own] for name, own in cluster.topics().items()
         }
-        return topics, aside(admin.list_groups), sorted(cluster.pids)
+        return topics, in_other_thread(admin.list_groups), sorted(cluster.pids)
 
     with connect(Admin, cluster.bootstrap) as admin, open_console(cluster) as console:
-        before, visitor = state(), Visitor(console.url)
+        before, client = state(), ConsoleClient(console.url)
         with window(browser) as page:
             page.goto(f"{console.url}#/what-if")
-            yield page, visitor
-        visitor.until(lambda _: state() == before, "about")
+            yield page, client
+        client.until(lambda _: state() == before, "about")
 
 
 def begin(page: Page, name: str) -> None:
@@ -55,29 +56,29 @@ def begin(page: Page, name: str) -> None:
     page.get_by_role("button", name="Start").click()
 
 
-def play(page: Page, visitor: Visitor, name: str) -> Told:
-    told: Told = []
-    (entry,) = [each for each in visitor.get("what-if")["scenes"] if each["name"] == name]
+def play(page: Page, client: ConsoleClient, name: str) -> SceneSteps:
+    steps: SceneSteps = []
+    (entry,) = [each for each in client.get("what-if")["scenes"] if each["name"] == name]
     explained = "".join(f"[{term}]" for term, _ in entry["terms"])
     begin(page, name)
-    while not told or told[-1]["step"]["next"]:
+    while not steps or steps[-1]["step"]["next"]:
         expect(page.locator("main")).to_contain_text(
-            re.compile(f"Step {len(told) + 1}|timed out waiting")
+            re.compile(f"Step {len(steps) + 1}|timed out waiting")
         )
-        page.wait_for_timeout(1000)  # the picture follows the words
-        told.append(playing := visitor.get("what-if")["playing"])
+        page.wait_for_timeout(1000)  # The diagram updates after the text.
+        steps.append(playing := client.get("what-if")["playing"])
         assert playing["failure"] is None
         step = playing["step"]
         explained += "".join(f"[{term}]" for term, _ in step["terms"])
         assert all(f"[{term.name}]" in explained for term in TERMS if term.is_in(step["text"]))
-        picture = f"scene-{name}-{len(playing['picture']['brokers'])}-{len(told)}.png"
+        picture = f"scene-{name}-{len(playing['picture']['brokers'])}-{len(steps)}.png"
         page.screenshot(path=GALLERY / picture, animations="disabled")
         page.locator(".story button").click()
     expect(page.get_by_role("link", name="Free play")).to_be_visible()
-    return told
+    return steps
 
 
-def fates(step: dict) -> dict[str, str]:
+def record_states(step: dict) -> dict[str, str]:
     return {each["name"]: each["state"] for each in step["picture"]["letters"]}
 
 
@@ -95,9 +96,9 @@ def test_commit(stage, cluster):
         3: [("0", ["1", "0"]), ("1", ["1", "1"])],
         4: [("0", ["1", "0", "0"]), ("0", ["1", "1", "0"]), ("1", ["1", "1", "1"])],
     }
-    told = play(*stage, "commit")[2:]
-    assert [marks(step) for step in told] == ways[len(cluster.addresses)]
-    assert [fates(step)["hello"] for step in told[-2:]] == ["waiting", "acknowledged"]
+    steps = play(*stage, "commit")[2:]
+    assert [marks(step) for step in steps] == ways[len(cluster.addresses)]
+    assert [record_states(step)["hello"] for step in steps[-2:]] == ["waiting", "acknowledged"]
 
 
 def test_broker_dies(stage, cluster):
@@ -114,15 +115,18 @@ def test_broker_dies(stage, cluster):
 
 def test_acks(stage):
     _, before, after, last = play(*stage, "acks")
-    assert "".join(state[0] for state in fates(before).values()) == "aaaaw"
-    assert [name for name, state in fates(after).items() if state != "acknowledged"] == ["C", "D"]
-    assert fates(after)["C"] == "lost"
+    assert "".join(state[0] for state in record_states(before).values()) == "aaaaw"
+    assert [name for name, state in record_states(after).items() if state != "acknowledged"] == [
+        "C",
+        "D",
+    ]
+    assert record_states(after)["C"] == "lost"
     assert (marks(before)[1][0], set(marks(last)[1])) == ("5", {"3"})
 
 
 def test_min_isr(stage):
     *_, alone, last = play(*stage, "min-isr")
-    assert (fates(alone)["X"], fates(alone)["Y"]) == ("refused", "acknowledged")
+    assert (record_states(alone)["X"], record_states(alone)["Y"]) == ("refused", "acknowledged")
     assert int(marks(alone)[0]) + 1 == int(marks(alone)[1][0])
     assert [each["name"] for each in last["picture"]["letters"] if not each["isRead"]] == ["X"]
 
@@ -130,7 +134,11 @@ def test_min_isr(stage):
 def test_unclean_election(stage):
     _, alone, offline, elected, last = play(*stage, "unclean-election")
     assert (marks(alone), leaders(offline)) == (("5", ["5", "2"]), [-1])
-    assert [name for name, state in fates(elected).items() if state == "lost"] == ["C", "D", "E"]
+    assert [name for name, state in record_states(elected).items() if state == "lost"] == [
+        "C",
+        "D",
+        "E",
+    ]
     assert marks(last) == ("3", ["3", "3"])
 
 

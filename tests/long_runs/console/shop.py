@@ -1,4 +1,4 @@
-"""A cluster with something to see: a small shop's topics, services and open transaction."""
+"""Fills a cluster with sample data: a small shop's topics, consumers and an open transaction."""
 
 import asyncio
 import json
@@ -16,7 +16,7 @@ ITEMS = ("espresso", "flat white", "croissant", "green tea", "cardamom bun")
 
 @contextmanager
 def shop(cluster: Cluster) -> Iterator[None]:
-    """Orders are written and read meanwhile; `payments` has each kind of transaction."""
+    """Keep producing and consuming orders. `payments` has transactions in every state."""
     clients = AsyncExitStack()
     with closing(ClientLoop()) as loop:
         consumers, producer = result_of(loop.submit(lambda: _open(cluster.bootstrap, clients)))

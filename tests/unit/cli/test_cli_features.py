@@ -1,4 +1,4 @@
-"""`minikafka storage version-mapping` and `feature-dependencies`; Kafka's answers, recorded."""
+"""Compares `storage version-mapping` and `feature-dependencies` with Kafka's recorded output."""
 
 import pytest
 
@@ -25,19 +25,19 @@ streams.version={}
         (["--release-version", "4.1.0"], ("27 (4.1.0)", 1, 2, 1, 1, 0, 0)),
     ],
 )
-def test_what_a_release_begins_with(
+def test_version_mapping_matches_kafka(
     capfd: pytest.CaptureFixture[str], words: list[str], levels: tuple[str | int, ...]
 ) -> None:
     assert main(["storage", "version-mapping", *words]) == 0
     assert capfd.readouterr().out == MAPPING.format(*levels)
 
 
-def test_a_release_that_is_none(capfd: pytest.CaptureFixture[str]) -> None:
+def test_unknown_release_is_rejected(capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["storage", "version-mapping", "-r", "3.3-IV2"]) == 1
     assert "Unknown metadata.version '3.3-IV2'. Supported" in capfd.readouterr().err
 
 
-def test_what_features_need(capfd: pytest.CaptureFixture[str]) -> None:
+def test_feature_dependencies_match_kafka(capfd: pytest.CaptureFixture[str]) -> None:
     elr = "eligible.leader.replicas.version=1"
     words = ["-f", "metadata.version=30", "-f", elr, "-f", "group.version = 1"]
     assert main(["storage", "feature-dependencies", *words]) == 0
@@ -58,11 +58,11 @@ def test_what_features_need(capfd: pytest.CaptureFixture[str]) -> None:
         ("nonsense=1", "Unknown feature: nonsense"),
     ],
 )
-def test_features_that_are_none(
-    capfd: pytest.CaptureFixture[str], word: str, complaint: str
+def test_invalid_features_are_rejected(
+    capfd: pytest.CaptureFixture[str], word: str, message: str
 ) -> None:
     words = ["-f", "share.version=1", "-f", word]
     assert main(["storage", "feature-dependencies", *words]) == 1
     printed = capfd.readouterr()
     assert printed.out == "share.version=1 has no dependencies.\n"
-    assert complaint in printed.err
+    assert message in printed.err

@@ -1,4 +1,4 @@
-"""Ctrl-C in the first moments, which are imports."""
+"""Tests Ctrl-C while a command is still importing its modules."""
 
 import sys
 from types import ModuleType
@@ -9,7 +9,7 @@ from minikafka import commands
 
 
 @pytest.mark.parametrize("command", [commands.minikafka, commands.minikafka_broker])
-def test_an_interrupted_import_ends_without_a_traceback(
+def test_interrupted_import_exits_without_a_traceback(
     command: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Interrupted(ModuleType):

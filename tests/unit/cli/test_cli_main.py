@@ -1,5 +1,6 @@
-"""Finding a command, and how it ends."""
+"""Tests command dispatch, the top-level help and exit statuses."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -26,18 +27,24 @@ def test_help_names_every_tool(capfd: pytest.CaptureFixture[str]) -> None:
     assert all(f"  {tool} " in shown for tool in TOOLS)
 
 
-def test_the_version(capfd: pytest.CaptureFixture[str]) -> None:
+def test_help_is_aligned_in_columns(capfd: pytest.CaptureFixture[str]) -> None:
+    assert main(["--help"]) == 0
+    first_columns = re.findall(r"^  \S+ +", capfd.readouterr().out, re.MULTILINE)
+    assert len(set(map(len, first_columns))) == 1
+
+
+def test_version_is_printed(capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["version"]) == 0
     assert capfd.readouterr().out.startswith("minikafka ")
 
 
-def test_an_unknown_command(capfd: pytest.CaptureFixture[str]) -> None:
+def test_unknown_command_is_rejected(capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["prodcue"]) == 2
     assert "prodcue" in capfd.readouterr().err
 
 
 @pytest.mark.parametrize("words", [["--help"], ["version"], *([tool, "--help"] for tool in TOOLS)])
-def test_help_loads_nothing_that_costs_time(words: list[str]) -> None:
+def test_help_does_not_import_slow_modules(words: list[str]) -> None:
     script = WITHOUT_SDK.format(words=words)
     done = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, check=False, cwd=PROJECT
@@ -72,16 +79,16 @@ def test_help_loads_nothing_that_costs_time(words: list[str]) -> None:
         ["dump-log", "--offsets-decoder", "--cluster-metadata-decoder", "x.log"],
     ],
 )
-def test_what_makes_no_command_ends_with_2(
+def test_invalid_arguments_exit_with_status_2(
     words: list[str], capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert main(words) == 2
-    printed, complaint = capfd.readouterr()
+    printed, message = capfd.readouterr()
     assert printed == ""
-    assert f"minikafka {words[0]}" in complaint
+    assert f"minikafka {words[0]}" in message
 
 
-def test_a_file_that_is_not_there(capfd: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_missing_file_is_reported(capfd: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     path = tmp_path / "00000000000000000000.log"
     assert main(["dump-log", str(path)]) == 1
     assert capfd.readouterr().err == f"minikafka dump-log: {path}: No such file or directory\n"

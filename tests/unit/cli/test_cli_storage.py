@@ -1,4 +1,4 @@
-"""`minikafka storage`: the files and messages of Kafka's kafka-storage."""
+"""Tests that `minikafka storage` writes the same files and messages as kafka-storage."""
 
 import json
 from pathlib import Path
@@ -27,7 +27,7 @@ OTHERS = f"1@h1:19093:{DIRECTORY},2@h2:19094:MvDxzVmcRsaTz33bUuRU6A"
 
 
 class Node:
-    """A server.properties and the tool run on it."""
+    """A node's server.properties file, with methods that run `minikafka storage` on it."""
 
     def __init__(self, directory: Path, settings: dict[str, str]) -> None:
         self.paths = [directory / "a", directory / "b"]
@@ -61,7 +61,7 @@ class Node:
         return Snapshot.decode(path.read_bytes()) if path.exists() else None
 
 
-def test_a_static_voter(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_static_voter_is_formatted(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     node = Node(tmp_path, STATIC)
     assert node.info() == 1
     assert f"  {node.paths[0]} does not exist\n" in capfd.readouterr().out
@@ -80,7 +80,9 @@ def test_a_static_voter(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> No
     assert f"Found metadata: {{cluster.id={CLUSTER}, directory.id=" in capfd.readouterr().out
 
 
-def test_what_is_formatted_is_left_alone(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_formatted_directories_are_not_changed(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     node = Node(tmp_path, STATIC)
     assert node.format() == 0
     before = node.meta().directory_id
@@ -97,7 +99,7 @@ def test_what_is_formatted_is_left_alone(tmp_path: Path, capfd: pytest.CaptureFi
     assert node.meta(1).cluster_id == CLUSTER
 
 
-def test_the_broker_starts_on_it(tmp_path: Path) -> None:
+def test_broker_accepts_the_formatted_directories(tmp_path: Path) -> None:
     node = Node(tmp_path, DYNAMIC)
     assert node.format("--standalone") == 0
     settings = BrokerSettings.parse(parse_properties(node.file.read_text()))
@@ -106,7 +108,7 @@ def test_the_broker_starts_on_it(tmp_path: Path) -> None:
     assert storage.metadata_directory_id == node.meta().directory_id
 
 
-def test_dynamic_voters(tmp_path: Path) -> None:
+def test_standalone_makes_the_node_the_only_voter(tmp_path: Path) -> None:
     node = Node(tmp_path, DYNAMIC)
     assert node.format("--standalone") == 0
     found = node.voters()
@@ -117,7 +119,9 @@ def test_dynamic_voters(tmp_path: Path) -> None:
     ]
 
 
-def test_several_dynamic_voters(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_initial_controllers_become_the_voters(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     node = Node(tmp_path, DYNAMIC)
     assert node.format("--initial-controllers", OTHERS) == 0
     assert "Formatting dynamic metadata voter directory" in capfd.readouterr().out
@@ -131,7 +135,7 @@ def test_several_dynamic_voters(tmp_path: Path, capfd: pytest.CaptureFixture[str
     ]
 
 
-def test_a_controller_that_is_no_first_voter(
+def test_controller_outside_the_initial_voters_gets_a_new_directory_id(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     node = Node(tmp_path, DYNAMIC)
@@ -140,13 +144,13 @@ def test_a_controller_that_is_no_first_voter(
     assert node.meta().directory_id != parse_uuid(DIRECTORY)
 
 
-def test_voters_that_others_know(tmp_path: Path) -> None:
+def test_no_initial_controllers_writes_no_voters(tmp_path: Path) -> None:
     node = Node(tmp_path, DYNAMIC)
     assert node.format("--no-initial-controllers") == 0
     assert node.voters() is None
 
 
-def test_several_static_voters_and_a_broker_alone(tmp_path: Path) -> None:
+def test_static_voters_and_broker_only_nodes_are_formatted(tmp_path: Path) -> None:
     (tmp_path / "m").mkdir()
     voters = "1@127.0.0.1:19093,2@127.0.0.1:19193"
     assert Node(tmp_path / "m", {"controller.quorum.voters": voters}).format() == 0
@@ -178,7 +182,7 @@ def test_several_static_voters_and_a_broker_alone(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_the_first_levels_follow_the_release(
+def test_initial_feature_levels_follow_the_release(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], words: list[str], levels: dict[str, int]
 ) -> None:
     assert Node(tmp_path, STATIC).format(*words) == 0
@@ -204,16 +208,16 @@ def test_the_first_levels_follow_the_release(
         (STATIC, [*OLD, "--feature", f"{ELR}=1"], f"{ELR} needs metadata.version 23"),
     ],
 )
-def test_what_does_not_fit_changes_nothing(
+def test_invalid_options_write_nothing(
     tmp_path: Path,
     capfd: pytest.CaptureFixture[str],
     settings: dict[str, str],
     words: list[str],
-    complaint: str,
+    message: str,
 ) -> None:
     node = Node(tmp_path, settings)
     assert node.format(*words) == 1
-    assert complaint in capfd.readouterr().err
+    assert message in capfd.readouterr().err
     assert not any(path.exists() for path in node.paths)
 
 
@@ -224,16 +228,16 @@ def test_what_does_not_fit_changes_nothing(
         (f"1@h1:1:{DIRECTORY},1@h2:2:MvDxzVmcRsaTz33bUuRU6A", "Node id 1 was specified more"),
     ],
 )
-def test_voters_that_cannot_be_leave_every_directory_as_it_is(
-    tmp_path: Path, capfd: pytest.CaptureFixture[str], voters: str, complaint: str
+def test_invalid_initial_controllers_write_nothing(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str], voters: str, message: str
 ) -> None:
     node = Node(tmp_path, {**DYNAMIC, "metadata.log.dir": str(tmp_path / "m")})
     assert node.format("--initial-controllers", voters) == 2
-    assert complaint in capfd.readouterr().err
+    assert message in capfd.readouterr().err
     assert not any(path.exists() for path in node.paths)
 
 
-def test_the_first_levels(tmp_path: Path) -> None:
+def test_feature_option_overrides_the_release_default(tmp_path: Path) -> None:
     node = Node(tmp_path, STATIC)
     assert node.format("-r", "4.0-IV0", "-f", "transaction.version=1") == 0
     assert node.levels() == {"metadata.version": 22, "group.version": 1, "transaction.version": 1}

@@ -1,4 +1,4 @@
-"""Which ports `minikafka up` takes when nobody says."""
+"""Tests how `minikafka up` chooses its default ports."""
 
 import socket
 
@@ -8,7 +8,7 @@ from minikafka.cli.commands.up import command as up
 from minikafka.cli.exits import ToolError
 
 
-def test_default_ports_give_way_to_who_listens_there(
+def test_default_ports_that_are_in_use_are_skipped(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:

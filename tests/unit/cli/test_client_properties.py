@@ -1,4 +1,4 @@
-"""Client properties files of the `minikafka` command."""
+"""Tests how the commands read client properties files."""
 
 from pathlib import Path
 from typing import Any

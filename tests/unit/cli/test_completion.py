@@ -1,4 +1,4 @@
-"""What Tab offers; tests/interop/test_shells.py presses it in the shells themselves."""
+"""Tests the tab completion candidates. tests/interop/test_shells.py tests them in real shells."""
 
 import re
 
@@ -30,7 +30,9 @@ def offered(line: str, capfd: pytest.CaptureFixture[str]) -> list[str]:
         ("nonsense 'open", []),
     ],
 )
-def test_offers(line: str, words: list[str], capfd: pytest.CaptureFixture[str]) -> None:
+def test_completion_candidates(
+    line: str, words: list[str], capfd: pytest.CaptureFixture[str]
+) -> None:
     assert offered(line, capfd) == words
 
 

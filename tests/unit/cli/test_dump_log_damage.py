@@ -1,4 +1,4 @@
-"""`minikafka dump-log` on files that are damaged: said with path and place, and exit code 1."""
+"""Tests that `minikafka dump-log` reports where a file is damaged and exits with status 1."""
 
 import json
 from pathlib import Path
@@ -15,7 +15,7 @@ NAME = "00000000000000000000"
 
 @pytest.fixture
 def log(tmp_path: Path) -> Path:
-    """Two batches: offsets 0 and 1, then 2."""
+    """Write a log with two batches, one with offsets 0 and 1 and one with offset 2."""
     path = tmp_path / f"{NAME}.log"
     first = build_batch([(10, b"a", b"1", ()), (11, b"b", b"2", ())], base_offset=0)
     path.write_bytes(bytes(first) + bytes(build_batch([(12, None, b"3", ())], base_offset=2)))
@@ -26,17 +26,17 @@ def size_of_first(log: Path) -> int:
     return int.from_bytes(log.read_bytes()[8:12], "big") + 12
 
 
-def test_nothing_wrong(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_intact_log_reports_no_damage(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["dump-log", "--print-data-log", str(log)]) == 0
-    printed, complaints = capfd.readouterr()
+    printed, errors = capfd.readouterr()
     assert [line.rpartition("headerKeys: []")[2] for line in printed.splitlines()[3:5]] == [
         " key: a payload: 1",
         " key: b payload: 2",
     ]
-    assert complaints == ""
+    assert errors == ""
 
 
-def test_batches_only(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_only_batches_are_printed_by_default(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["dump-log", str(log)]) == 0
     assert "| offset" not in capfd.readouterr().out
 
@@ -51,32 +51,34 @@ def test_json(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert {each["file"] for each in found} == {str(log)}
 
 
-def test_a_flipped_byte(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_flipped_byte_fails_the_crc_check(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     data = bytearray(log.read_bytes())
     data[-3] ^= 1
     log.write_bytes(data)
     assert main(["dump-log", "--deep-iteration", str(log)]) == 1
-    printed, complaints = capfd.readouterr()
+    printed, errors = capfd.readouterr()
     assert printed.count("isvalid: true") == printed.count("isvalid: false") == 1
-    assert f"{log}: damaged\n  offset 2 at byte {size_of_first(log)}: " in complaints
+    assert f"{log}: damaged\n  offset 2 at byte {size_of_first(log)}: " in errors
 
 
 @pytest.mark.parametrize("tail", [b"\0" * 5, b"\0" * 100, b"x" * 61])
-def test_a_tail_that_is_no_batch(log: Path, capfd: pytest.CaptureFixture[str], tail: bytes) -> None:
+def test_trailing_garbage_is_reported(
+    log: Path, capfd: pytest.CaptureFixture[str], tail: bytes
+) -> None:
     size = log.stat().st_size
     log.write_bytes(log.read_bytes() + tail)
     assert main(["dump-log", str(log)]) == 1
-    printed, complaints = capfd.readouterr()
+    printed, errors = capfd.readouterr()
     assert printed.endswith(f"Found {len(tail)} invalid bytes at the end of {log.name}\n")
-    assert f"  byte {size}: " in complaints
+    assert f"  byte {size}: " in errors
 
 
-def test_reading_a_part_is_no_damage(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_max_bytes_does_not_report_damage(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["dump-log", "--max-bytes", str(size_of_first(log)), str(log)]) == 0
     assert capfd.readouterr().out.count("isvalid") == 1
 
 
-def test_an_index_that_does_not_fit(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_mismatched_offset_index_is_reported(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     index = OffsetIndex()
     index.add(7, size_of_first(log))
     path = log.with_suffix(".index")
@@ -87,7 +89,7 @@ def test_an_index_that_does_not_fit(log: Path, capfd: pytest.CaptureFixture[str]
     assert main(["dump-log", "--index-sanity-check", str(path)]) == 1
 
 
-def test_a_time_index_that_does_not_fit(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_mismatched_time_index_is_reported(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     index = OffsetIndex()
     index.add(2, size_of_first(log))
     log.with_suffix(".index").write_bytes(index.encode())
@@ -97,18 +99,22 @@ def test_a_time_index_that_does_not_fit(log: Path, capfd: pytest.CaptureFixture[
     path = log.with_suffix(".timeindex")
     path.write_bytes(times.encode())
     assert main(["dump-log", str(path)]) == 1
-    printed, complaints = capfd.readouterr()
+    printed, errors = capfd.readouterr()
     assert printed.splitlines()[1:] == ["timestamp: 99 offset: 2", "timestamp: 100 offset: 5"]
-    assert "Index timestamp: 99, log timestamp: 12" in complaints
-    assert "Indexed offset: 5, found log offset: -1" in complaints
+    assert "Index timestamp: 99, log timestamp: 12" in errors
+    assert "Indexed offset: 5, found log offset: -1" in errors
 
 
-def test_records_that_are_no_metadata(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_undecodable_metadata_records_are_reported(
+    log: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     assert main(["dump-log", "--cluster-metadata-decoder", str(log)]) == 1
     assert f"{log}: damaged\n  offset 0: " in capfd.readouterr().err
 
 
-def test_other_files(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_checkpoint_snapshot_and_unknown_files(
+    log: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     epochs = log.with_name("leader-epoch-checkpoint")
     epochs.write_bytes(b"0\n2\n0 0\n3 2\n")
     snapshot = log.with_suffix(".snapshot")
@@ -116,13 +122,13 @@ def test_other_files(log: Path, capfd: pytest.CaptureFixture[str]) -> None:
     other = log.with_suffix(".swap")
     other.write_bytes(b"")
     assert main(["dump-log", str(epochs), str(snapshot), str(other)]) == 1
-    printed, complaints = capfd.readouterr()
+    printed, errors = capfd.readouterr()
     assert "epoch: 0 startOffset: 0\nepoch: 3 startOffset: 2\n" in printed
-    assert f"{snapshot}: damaged" in complaints
-    assert f"Ignoring unknown file {other}" in complaints
+    assert f"{snapshot}: damaged" in errors
+    assert f"Ignoring unknown file {other}" in errors
 
 
-def test_a_record_of_a_streams_group(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_streams_group_record_is_decoded(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     """The expected text is that of Kafka 4.3's tool."""
     key, value = encode_key(GROUP.key_class(23)()), encode_value(GROUP.value_class(23)(), 0)
     path = tmp_path / f"{NAME}.log"

@@ -1,4 +1,4 @@
-"""Offsets and plans in files, as Kafka's tools, rpk, editors and spreadsheets leave them."""
+"""Tests reading offset files and plans from Kafka's tools, rpk, editors and spreadsheets."""
 
 from pathlib import Path
 
@@ -31,7 +31,7 @@ def saved(folder: Path, content: str | bytes) -> str:
         '{"topic": "orders", "partition": 1, "offset": 12345678901}], "version": 1}',
     ],
 )
-def test_offsets(tmp_path: Path, content: str | bytes) -> None:
+def test_offset_file_formats_are_accepted(tmp_path: Path, content: str | bytes) -> None:
     assert read_offsets(saved(tmp_path, content), "a;1, b") == OFFSETS
 
 
@@ -55,16 +55,20 @@ def test_offsets(tmp_path: Path, content: str | bytes) -> None:
         ("\n", "is empty"),
     ],
 )
-def test_what_could_be_misread_is_refused(tmp_path: Path, content: str, complaint: str) -> None:
-    with pytest.raises(ToolError, match=complaint):
+def test_ambiguous_or_invalid_files_are_rejected(
+    tmp_path: Path, content: str, message: str
+) -> None:
+    with pytest.raises(ToolError, match=message):
         read_offsets(saved(tmp_path, content), "billing")
 
 
-def test_a_plan_of_kafkas_tool(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_reassignment_plan_of_kafkas_tool_is_accepted(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     entry = '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":%s,"log_dirs":%s}]}'
-    for directories, is_told in (('["any","any"]', False), ('["/disk1","/disk2"]', True)):
+    for directories, is_warned in (('["any","any"]', False), ('["/disk1","/disk2"]', True)):
         assert read_replicas(saved(tmp_path, entry % ("[2,1]", directories))) == {("t", 0): [2, 1]}
-        assert ("log_dirs is ignored" in capsys.readouterr().err) == is_told
+        assert ("log_dirs is ignored" in capsys.readouterr().err) == is_warned
     for replicas in ("[1,1]", "[]", '"1,2"'):
         with pytest.raises(ToolError, match="entry 1"):
             read_replicas(saved(tmp_path, entry % (replicas, "[]")))

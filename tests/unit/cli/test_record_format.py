@@ -1,4 +1,4 @@
-"""kcat's format tokens, printing and reading; escapes."""
+"""Tests kcat's format tokens for output and input, and backslash escapes."""
 
 import pytest
 
@@ -35,12 +35,12 @@ def test_null_has_the_length_minus_one() -> None:
 
 
 @pytest.mark.parametrize("text", ["%x", "%", r"\q", r"\x1", r"\xzz", "\\"])
-def test_what_is_no_format_is_said_so(text: str) -> None:
+def test_invalid_formats_are_rejected(text: str) -> None:
     with pytest.raises(UsageError):
         compile_format(text)
 
 
-def test_a_format_reads_what_it_prints() -> None:
+def test_input_format_parses_the_output_of_the_same_format() -> None:
     text = r"%p %T %h %k:%s\n"
     read, delimiter = compile_input(text)
     printed = compile_format(text)(RECORD)
@@ -50,7 +50,7 @@ def test_a_format_reads_what_it_prints() -> None:
     )
 
 
-def test_the_value_takes_what_is_left() -> None:
+def test_value_token_takes_the_rest_of_the_record() -> None:
     read, _ = compile_input(r"%k:%s;")
     assert read(b"a:b:c\nd") == Line(b"b:c\nd", b"a")
     with pytest.raises(ValueError, match="does not match the format"):
@@ -58,7 +58,7 @@ def test_the_value_takes_what_is_left() -> None:
 
 
 @pytest.mark.parametrize("text", ["%s", "%k%s\n", "%s %s\n", "%o %s\n", ""])
-def test_some_formats_cannot_be_read(text: str) -> None:
+def test_ambiguous_input_formats_are_rejected(text: str) -> None:
     with pytest.raises(UsageError):
         compile_input(text)
 

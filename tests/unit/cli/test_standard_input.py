@@ -1,4 +1,4 @@
-"""Input in parts, from pipes and from files."""
+"""Tests splitting input from pipes and files at a delimiter."""
 
 import os
 from pathlib import Path
@@ -22,14 +22,16 @@ async def parts_of(fd: int, delimiter: bytes = b"\n") -> list[bytes]:
         (b"a--b-c--", b"--", [b"a", b"b-c"]),
     ],
 )
-async def test_a_file(tmp_path: Path, data: bytes, delimiter: bytes, parts: list[bytes]) -> None:
+async def test_file_is_split_at_the_delimiter(
+    tmp_path: Path, data: bytes, delimiter: bytes, parts: list[bytes]
+) -> None:
     path = tmp_path / "input"
     path.write_bytes(data)
     with path.open("rb") as file:
         assert await parts_of(file.fileno(), delimiter) == parts
 
 
-async def test_a_large_file(tmp_path: Path) -> None:
+async def test_large_file_is_split_across_reads(tmp_path: Path) -> None:
     path = tmp_path / "input"
     lines = [b"%d" % number for number in range(200_000)]
     path.write_bytes(b"\n".join(lines))
@@ -37,7 +39,7 @@ async def test_a_large_file(tmp_path: Path) -> None:
         assert await parts_of(file.fileno()) == lines
 
 
-async def test_a_pipe() -> None:
+async def test_pipe_yields_parts_as_they_arrive() -> None:
     reader, writer = os.pipe()
     found = []
     os.write(writer, b"one\ntw")

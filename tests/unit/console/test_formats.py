@@ -1,4 +1,4 @@
-"""Bytes as text, and the words of the scenes."""
+"""Tests the console's formatting of bytes as text, and the glossary of the guided scenes."""
 
 import json
 from pathlib import Path
@@ -18,22 +18,22 @@ DOCUMENTS = st.recursive(
 
 
 @given(DOCUMENTS)
-def test_json_is_laid_out_as_the_standard_library_does(document):
+def test_json_is_indented_like_the_standard_library(document):
     assert indented(json.dumps(document), 10**6) == json.dumps(document, indent=2)
 
 
 @given(st.binary(max_size=40), st.sampled_from(FORMATS))
-def test_any_bytes_are_shown_in_bounds(data, wanted):
+def test_any_bytes_are_shown_within_the_length_limit(data, wanted):
     shown = show(data, wanted, 24)
     assert shown["bytes"] == len(data)
     assert len(shown["text"]) <= 24
 
 
-def test_a_document_that_is_too_deep_to_parse_is_text():
+def test_too_deeply_nested_json_is_shown_as_text():
     assert show(b"[" * 100_000 + b"]" * 100_000, "", 100)["as"] == "text"
 
 
-def test_terms_are_explained_by_earlier_ones_and_only_once():
+def test_terms_are_defined_once_and_only_with_earlier_terms():
     for index, term in enumerate(TERMS):
         assert [later.name for later in TERMS[index + 1 :] if later.is_in(term.meaning)] == []
     known = set()

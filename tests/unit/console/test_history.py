@@ -1,11 +1,11 @@
-"""What the console remembers is bounded, and says where nobody was watching."""
+"""Tests that the console's history is bounded and marks the periods in which no page was open."""
 
 from minikafka.console.watching.history import LruCache, Rate, Series, Timeline, TimelineEvent
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
 
-def test_a_series_is_bounded_and_ends_in_the_present():
+def test_series_is_bounded_and_keeps_the_latest_point():
     series = Series()
     for at_ms in range(0, 3_000_001, 500):
         series.add(at_ms, at_ms)
@@ -14,21 +14,21 @@ def test_a_series_is_bounded_and_ends_in_the_present():
     assert series.points[0][0] < 2_500_000
 
 
-def test_a_rate_has_a_gap_in_the_place_of_an_average():
+def test_rate_shows_a_gap_instead_of_averaging_over_it():
     rate = Rate()
     for at_ms, end in ((100_000, 0), (102_000, 20), (200_000, 9000), (202_000, 9002)):
         rate.add(at_ms, {"t-0": end})
     assert list(rate.series.points) == [(102_000, 10), (102_000, None), (202_000, 1)]
 
 
-def test_a_partition_that_returns_or_is_truncated_is_no_burst():
+def test_new_or_truncated_partition_causes_no_rate_spike():
     rate = Rate()
     rate.add(100_000, {"a": 50})
     rate.add(102_000, {"a": 10, "b": 1_000_000})
     assert list(rate.series.points) == [(102_000, 0)]
 
 
-def test_a_timeline_tells_of_its_gap_and_of_one_topic():
+def test_timeline_marks_gaps_and_filters_by_topic():
     timeline = Timeline()
     subjects = {"__internal": ["__internal-0"], "a": ["a-0"], "b": ["b-0", "b-1", "b-2", "b-3"]}
     timeline.poll(0, [])
@@ -43,7 +43,7 @@ def test_a_timeline_tells_of_its_gap_and_of_one_topic():
         assert [each["text"] for each in timeline.shown(topic)] == texts
 
 
-def test_what_was_not_used_for_longest_is_dropped():
+def test_least_recently_used_entry_is_evicted():
     recent = LruCache(2)
     for key in "abac":
         recent.get(key, key.upper)
@@ -60,7 +60,7 @@ def test_a_timeline_keeps_fewer_events_if_they_name_very_many_partitions():
     assert timeline.shown("wide") == []
 
 
-def test_members_with_one_client_id_are_told_apart():
+def test_members_with_the_same_client_id_get_distinct_names():
     history, topic_partition = GroupHistory(), TopicPartition("t", 0)
     for owner in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb"):
         members = [

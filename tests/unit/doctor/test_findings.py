@@ -1,4 +1,4 @@
-"""From a cluster and a machine that are well, one change at a time leads to its finding."""
+"""Tests that each single fault in a healthy cluster or machine produces the expected finding."""
 
 import asyncio
 from collections.abc import Iterable
@@ -58,17 +58,17 @@ def codes(findings: Iterable[Finding]) -> list[str]:
 
 
 def cluster(brokers: int = 3, health: dict[str, Any] | None = None, **seen: Any) -> ClusterState:
-    """As `minikafka up` sets one up, with one topic."""
+    """Return the state of a healthy cluster with one topic and the settings of `minikafka up`."""
     ids, configs = list(range(1, brokers + 1)), replicated(brokers)
     partition = PartitionInfo(0, 1, 0, tuple(ids[:3]), tuple(ids[:3]), ())
     topics = {"orders": TopicDescription("orders", ZERO_UUID, False, {0: partition})}
     overview = ClusterOverview(
         "c", 1, [Broker(id_, "kafka", 9092, None, False) for id_ in ids], None
     )
-    well = Health(overview, topics, [], [], [], [], [], [], [])._replace(**health or {})
+    healthy = Health(overview, topics, [], [], [], [], [], [], [])._replace(**health or {})
     return ClusterState(
         wall_ms=0,
-        health=well,
+        health=healthy,
         silent_brokers=[],
         is_quorum_silent=False,
         broker_configs=dict.fromkeys(ids, configs),
@@ -88,11 +88,11 @@ def judged(state: ClusterState) -> list[str]:
 
 
 @pytest.mark.parametrize("brokers", [1, 2, 3, 5])
-def test_our_presets_are_well(brokers: int) -> None:
+def test_preset_settings_have_no_findings(brokers: int) -> None:
     assert judged(cluster(brokers)) == []
 
 
-def test_a_node_alone_is_well_whatever_it_asks_of_its_one_replica() -> None:
+def test_single_node_has_no_findings_for_any_min_isr() -> None:
     assert INTERNAL_TOPICS.keys() <= ALONE.keys()
     for min_isr in "12":
         configs = {"orders": {"min.insync.replicas": min_isr}}
@@ -120,11 +120,11 @@ FULL = {1: [LogDirDescription("/data", ErrorCode.NONE, 100 * GIB, GIB, {})]}
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )
-def test_in_a_cluster(code: str, state: ClusterState) -> None:
+def test_cluster_faults_are_reported(code: str, state: ClusterState) -> None:
     assert judged(state) == [code]
 
 
-def test_the_throttle_of_a_move_under_way_is_in_its_place() -> None:
+def test_throttle_of_a_running_reassignment_is_not_reported() -> None:
     assert judged(cluster(health={"reassigning": [PARTITION]}, topic_configs=THROTTLED)) == []
 
 
@@ -136,13 +136,13 @@ def test_the_throttle_of_a_move_under_way_is_in_its_place() -> None:
         ("no-brokers", Probe(AT)),
     ],
 )
-def test_on_the_way(code: str, probe: Probe) -> None:
+def test_connection_faults_are_reported(code: str, probe: Probe) -> None:
     (finding,) = judge_connection(ConnectionPath([probe], {}))
     assert (finding.code, finding.subjects) == (code, ("kafka:9092",))
     assert probe.detail in finding.problem
 
 
-async def test_a_cluster_that_cannot_be_asked() -> None:
+async def test_unreachable_cluster_is_reported() -> None:
     report = await examine_cluster(Admin(f"127.0.0.1:{free_port()}"))
     assert codes(report.findings) == ["no-answer"]
 
@@ -152,7 +152,7 @@ def machine(*directories: Directory) -> Host:
     return Host("kafka", directories, process, 100_000, frozenset(), None)
 
 
-def test_on_a_machine() -> None:
+def test_directory_faults_are_reported() -> None:
     settings = load(NODE, [], {}).settings()
     formatted = Directory("/data", MetaProperties(1, "c", None), partition_count=3)
     for expected, directories in (
@@ -166,7 +166,7 @@ def test_on_a_machine() -> None:
     assert judge_closed_port(machine(formatted), Probe(AT, Obstacle.REFUSED)).code == "not-ready"
 
 
-def test_a_voter_that_is_away_while_the_others_have_a_leader() -> None:
+def test_unreachable_voter_is_reported_while_the_quorum_has_a_leader() -> None:
     led = Probe(AT, is_controller=True, leader_id=1)
     voters = [Voter(1, led, True), Voter(2, led, False)]
     settings, host = load(NODE, [], {}).settings(), machine(Directory("/data"))
@@ -175,7 +175,7 @@ def test_a_voter_that_is_away_while_the_others_have_a_leader() -> None:
     assert codes(judge_quorum(settings, host, [*voters, away])) == ["voter-unreachable"]
 
 
-def test_voters_that_refuse_the_login_need_not_be_started() -> None:
+def test_voter_authentication_failure_gives_security_advice() -> None:
     voters = [Voter(id_, Probe(Address("a", id_), Obstacle.LOGIN_FAILED), False) for id_ in (1, 2)]
     (finding,) = judge_quorum(load(NODE, [], {}).settings(), machine(Directory("/data")), voters)
     assert (finding.code, "sasl.jaas.config" in finding.remedy) == ("no-majority", True)
@@ -193,7 +193,7 @@ async def stopped_node(tmp_path: Path, port: int, controller_port: int) -> Repor
     return await examine_node(NodeStart(str(file)), None, {}, timeout_s=30)
 
 
-async def test_a_misspelt_setting_and_a_link_to_a_disk_that_is_not_there(tmp_path: Path) -> None:
+async def test_unknown_setting_and_dangling_link_are_reported(tmp_path: Path) -> None:
     (tmp_path / "data").symlink_to(tmp_path / "unmounted" / "data")
     report = await stopped_node(tmp_path, free_port(), free_port())
     assert codes(report.findings) == ["directory-damaged"]
@@ -201,7 +201,7 @@ async def test_a_misspelt_setting_and_a_link_to_a_disk_that_is_not_there(tmp_pat
     assert (note.code, "num.partitions" in note.remedy) == ("unknown-setting", True)
 
 
-async def test_another_program_has_one_of_the_ports(tmp_path: Path) -> None:
+async def test_port_used_by_another_program_is_reported(tmp_path: Path) -> None:
     async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(ConnectionError):
             await reader.read(1024)

@@ -1,4 +1,4 @@
-"""Where a judgement draws its line: what looks like trouble and is none, and what takes long."""
+"""Tests the thresholds that separate the doctor's faults from notes and from healthy states."""
 
 import re
 
@@ -22,7 +22,9 @@ from minikafka_client import GroupDescription, MemberDescription, Node, TopicPar
 PARTITION = TopicPartition("orders", 0)
 
 
-def look(member: str | None, offset: int | None, end: int = 100, state: str = "Stable") -> GroupLag:
+def sample(
+    member: str | None, offset: int | None, end: int = 100, state: str = "Stable"
+) -> GroupLag:
     members = [MemberDescription(member, None, "client", "host", [PARTITION])] if member else []
     lag = None if offset is None else end - offset
     group = GroupDescription("billing", state if member else "Empty", "consumer", "", members)
@@ -32,7 +34,7 @@ def look(member: str | None, offset: int | None, end: int = 100, state: str = "S
 def judged(
     *samples: GroupLag, overdue_below: int = 0, transactions: tuple[OpenTransaction, ...] = ()
 ) -> tuple[list[str], list[str]]:
-    """The codes of faults and of notes after a full watch."""
+    """Return the codes of the faults and of the notes after a full observation period."""
     groups = {"billing": samples} if samples else {}
     report = Report.of(
         judge_activity(Activity(8000, groups, {PARTITION: overdue_below}, transactions))
@@ -41,35 +43,38 @@ def judged(
 
 
 def test_a_group_is_watched_until_it_commits() -> None:
-    assert is_worth_watching([look("a", 10), look("a", 10, end=200)])
-    assert not is_worth_watching([look("a", 10), look("a", 11, end=200)])
-    assert not is_worth_watching([look("a", 99)]), "a transaction's marker is no backlog"
+    assert is_worth_watching([sample("a", 10), sample("a", 10, end=200)])
+    assert not is_worth_watching([sample("a", 10), sample("a", 11, end=200)])
+    assert not is_worth_watching([sample("a", 99)]), "a transaction marker is not a backlog"
 
 
-def test_a_group_that_commits_seldom_is_a_fault_only_when_records_are_overdue() -> None:
-    assert judged(look("a", 10), look("a", 10)) == ([], ["group-stands"])
-    assert judged(look("a", 10), look("a", 10), overdue_below=50) == (["group-stands"], [])
+def test_group_that_rarely_commits_is_a_fault_only_with_overdue_records() -> None:
+    assert judged(sample("a", 10), sample("a", 10)) == ([], ["group-stands"])
+    assert judged(sample("a", 10), sample("a", 10), overdue_below=50) == (["group-stands"], [])
 
 
-def test_a_group_that_keeps_its_offsets_elsewhere_is_no_fault() -> None:
-    assert judged(look("a", None), look("a", None), overdue_below=50) == ([], ["group-stands"])
+def test_group_that_never_commits_is_only_a_note() -> None:
+    assert judged(sample("a", None), sample("a", None), overdue_below=50) == ([], ["group-stands"])
 
 
-def test_one_restart_of_a_member_is_no_endless_rebalance() -> None:
-    restart = (look("a", 10), look(None, 20), look("b", 30))
+def test_single_member_restart_is_not_reported_as_rebalancing() -> None:
+    restart = (sample("a", 10), sample(None, 20), sample("b", 30))
     assert judged(*restart) == ([], [])
-    assert judged(*restart, look(None, 31), look("c", 32)) == (["rebalancing"], [])
-    assert judged(look("a", 10), look(None, 10), look("b", 10)) == (["rebalancing"], [])
-    assert judged(*[look("a", 10, state="PreparingRebalance")] * 2) == (["rebalancing"], [])
+    assert judged(*restart, sample(None, 31), sample("c", 32)) == (["rebalancing"], [])
+    assert judged(sample("a", 10), sample(None, 10), sample("b", 10)) == (["rebalancing"], [])
+    assert judged(*[sample("a", 10, state="PreparingRebalance")] * 2) == (["rebalancing"], [])
 
 
-def test_a_young_transaction_is_a_fault_only_if_a_group_stands_at_it() -> None:
+def test_recent_transaction_is_a_fault_only_if_it_blocks_a_group() -> None:
     young = (OpenTransaction(PARTITION, 10, "shop", 9000, 60_000),)
-    assert judged(look("a", 100), transactions=young) == ([], ["open-transaction"])
-    assert judged(look("a", 10), look("a", 10), transactions=young) == (["open-transaction"], [])
+    assert judged(sample("a", 100), transactions=young) == ([], ["open-transaction"])
+    assert judged(sample("a", 10), sample("a", 10), transactions=young) == (
+        ["open-transaction"],
+        [],
+    )
 
 
-def test_a_hanging_transaction_comes_with_the_command_that_ends_it() -> None:
+def test_hanging_transaction_advice_contains_the_abort_command() -> None:
     hanging = OpenTransaction(PARTITION, 10, is_hanging=True)
     (finding,) = judge_activity(Activity(8000, {}, {}, [hanging]))
     assert "`minikafka transactions abort orders 0 --start-offset 10`" in finding.remedy
@@ -82,7 +87,7 @@ def broker_at(host: str, *nodes: Node) -> Probe:
 @pytest.mark.parametrize(
     ("given", "codes"), [("10.0.0.1", ["advertised-loopback"]), ("localhost", [])]
 )
-def test_localhost_is_advertised_rightly_only_to_who_came_by_it(
+def test_advertised_localhost_is_a_fault_only_for_remote_clients(
     given: str, codes: list[str]
 ) -> None:
     node = Node(1, "localhost", 9092)
@@ -90,7 +95,7 @@ def test_localhost_is_advertised_rightly_only_to_who_came_by_it(
     assert [each.code for each in judge_connection(connection_path)] == codes
 
 
-def test_without_rights_brokers_are_told_apart_by_their_addresses_alone() -> None:
+def test_without_permission_brokers_are_identified_by_address() -> None:
     one, two = (broker_at(host, Node(1, "a", 9092)) for host in "ab")
     assert list(judge_connection(ConnectionPath([one], {1: one, 2: two}))) == []
     assert "DescribeConfigs" in next(
@@ -101,7 +106,7 @@ def test_without_rights_brokers_are_told_apart_by_their_addresses_alone() -> Non
     }
 
 
-def test_the_manual_has_every_code() -> None:
+def test_every_finding_code_is_documented() -> None:
     source = "".join(path.read_text() for path in (PROJECT / "minikafka/doctor").rglob("*.py"))
     codes = set(re.findall(r'Finding\(\s*"([a-z-]+)"', source))
     codes |= {each.name.lower().replace("_", "-") for each in Obstacle}

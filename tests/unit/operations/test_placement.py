@@ -1,4 +1,4 @@
-"""Plans for replicas: what must hold of every one, and that they copy no more than they must."""
+"""Tests that replica placements are valid and copy no more replicas than necessary."""
 
 from collections import Counter
 
@@ -35,7 +35,7 @@ def around(brokers: int, factor: int, partitions: int) -> Lists:
     return [[(number + n) % brokers + 1 for n in range(factor)] for number in range(partitions)]
 
 
-def test_what_is_even_stays() -> None:
+def test_balanced_placement_is_unchanged() -> None:
     assert planned(around(3, 2, 6), dict.fromkeys((1, 2, 3)), balance=True) == around(3, 2, 6)
 
 
@@ -60,7 +60,7 @@ def test_a_leaving_broker_is_replaced_within_its_rack() -> None:
     assert after[2:] == [[3, 2], [5, 1]]
 
 
-def test_fewer_replicas_are_those_in_sync() -> None:
+def test_lowering_the_replication_factor_keeps_in_sync_replicas() -> None:
     partitions = {TopicPartition("t", 0): PartitionPlacement([1, 2, 3], [3], 1)}
     assert list(place_replicas(partitions, dict.fromkeys((1, 2, 3))).values()) == [[3]]
 
@@ -78,7 +78,7 @@ def test_a_broker_that_is_down_keeps_its_replicas_and_gets_none() -> None:
     factor=st.integers(1, 3),
     balance=st.booleans(),
 )
-def test_every_plan(
+def test_every_plan_is_valid_minimal_and_balanced(
     before: Lists, racks: dict[int, str | None], factor: int, balance: bool
 ) -> None:
     after = planned(before, racks, factor, balance=balance)
@@ -95,7 +95,7 @@ def test_every_plan(
         assert max(loads) - min(loads) <= 1
 
 
-def test_another_number_of_replicas_is_spread_evenly_where_that_copies_nothing_more() -> None:
+def test_changing_the_replication_factor_balances_without_extra_copies() -> None:
     for before, factor in (([[1], [2], [3]], 2), ([[1, 2], [2, 1], [3, 1]], 1)):
         partitions = {
             TopicPartition("orders", number): PartitionPlacement(replicas, replicas, factor)

@@ -1,4 +1,4 @@
-"""`minikafka storage format --add-scram`: what is kept, and Kafka's words for what is refused."""
+"""Tests the credentials and the error messages of `minikafka storage format --add-scram`."""
 
 from random import Random
 
@@ -10,8 +10,8 @@ from minikafka.cli.exits import ToolError
 NEWEST = 30
 
 
-def test_the_keys_that_kafka_derives() -> None:
-    """Of its tool's own example, and of a password with this salt."""
+def test_derived_keys_match_kafka() -> None:
+    """The inputs are the example from Kafka's tool, and a password with a fixed salt."""
     words = [
         'SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]',
         "SCRAM-SHA-256=[name=bob,password=a,salt=N3E]",
@@ -25,7 +25,7 @@ def test_the_keys_that_kafka_derives() -> None:
     assert bob.server_key.hex().startswith("24102b8a5ed7dc0f087789a0566edd15")
 
 
-def test_salts_are_made_and_differ() -> None:
+def test_generated_salts_are_random() -> None:
     word = "SCRAM-SHA-256=[name=alice,password=a]"
     first, second = initial_credentials([word, word], NEWEST, Random(1))
     assert first.salt != second.salt
@@ -53,13 +53,13 @@ def test_salts_are_made_and_differ() -> None:
         ("SCRAM-SHA-256=[name=a,password=]", "must not be empty"),
     ],
 )
-def test_what_is_refused(word: str, complaint: str) -> None:
+def test_invalid_credentials_are_rejected_with_kafkas_messages(word: str, message: str) -> None:
     with pytest.raises(ToolError) as refused:
         initial_credentials([word], NEWEST, Random(1))
-    assert complaint in str(refused.value)
+    assert message in str(refused.value)
 
 
-def test_an_old_cluster_has_no_such_records() -> None:
+def test_old_metadata_version_rejects_scram() -> None:
     word = "SCRAM-SHA-256=[name=a,password=a]"
     assert len(initial_credentials([word], 11, Random(1))) == 1
     with pytest.raises(ToolError, match=r"only supported in metadata\.version 3\.5-IV2 or later"):

@@ -1,4 +1,4 @@
-"""Settings by Kafka's names, and the words for offsets."""
+"""Tests parsing of `-X` client settings and of `-o` offset arguments."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from minikafka.cli.exits import UsageError
 from minikafka_client import Admin, Consumer, Producer
 
 
-def test_settings_have_kafkas_names() -> None:
+def test_kafka_setting_names_map_to_sdk_arguments() -> None:
     words = ["acks=1", "linger.ms=5", "compression.codec=lz4", "enable.idempotence=false"]
     found = client_arguments(words, PRODUCER)
     assert found == {
@@ -31,7 +31,7 @@ def test_every_setting_is_an_argument_of_the_client() -> None:
 
 
 @pytest.mark.parametrize("word", ["acks", "acks=2", "linger.ms=soon", "linger.sm=5"])
-def test_what_is_no_setting_is_refused(word: str) -> None:
+def test_invalid_settings_are_rejected(word: str) -> None:
     with pytest.raises(UsageError):
         client_arguments([word], PRODUCER)
 
@@ -55,11 +55,11 @@ def test_java_class_names_of_assignors() -> None:
         (["s@1970-01-01T00:00:02", "e@1970-01-01T01:00:03+01:00"], Range(None, None, 2000, 3000)),
     ],
 )
-def test_offsets(words: list[str], meant: Range) -> None:
+def test_offset_arguments_are_parsed(words: list[str], meant: Range) -> None:
     assert parse_range(words) == meant
 
 
 @pytest.mark.parametrize("words", [["5", "6"], ["s@1", "end"], ["e@1", "e@2"], ["x"], ["s@x"]])
-def test_what_is_no_offset_is_refused(words: list[str]) -> None:
+def test_invalid_offset_arguments_are_rejected(words: list[str]) -> None:
     with pytest.raises(UsageError):
         parse_range(words)

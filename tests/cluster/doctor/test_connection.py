@@ -1,4 +1,6 @@
-"""A client's way, broken at each of its steps: name, port, TLS, login, advertised addresses."""
+"""Tests the doctor on failures at each step of connecting: DNS, TCP, TLS, SASL and advertised
+addresses.
+"""
 
 import asyncio
 import json
@@ -26,7 +28,7 @@ PROTOCOLS = {
     "MUTUAL": "SSL",
     "LOGIN": "SASL_SSL",
 }
-NO_SUCH_HOST = "kafka..invalid"  # refused by the resolver itself: no name server is asked
+NO_SUCH_HOST = "kafka..invalid"  # The resolver rejects this without a DNS query.
 
 
 class Listening(NamedTuple):
@@ -43,12 +45,12 @@ class Listening(NamedTuple):
 def node(
     tmp_path_factory: pytest.TempPathFactory, shared_broker: RunningBroker
 ) -> Iterator[Listening]:
-    """One broker with ACLs, and a listener for each case."""
+    """Run one broker that has ACLs and a listener for each test case."""
     directory, authority = tmp_path_factory.mktemp("way"), Identity("CN=authority")
     broker = RunningBroker(directory)
     at = {name: f"127.0.0.1:{free_port()}" for name in PROTOCOLS}
     at |= {"PLAINTEXT": broker.bootstrap, "CONTROLLER": f"127.0.0.1:{broker.controller_port}"}
-    told = at | {
+    advertised = at | {
         "NAMED": f"{NO_SUCH_HOST}:{free_port()}",
         "UNMAPPED": f"127.0.0.1:{free_port()}",
         "FOREIGN": shared_broker.bootstrap,
@@ -57,7 +59,9 @@ def node(
     broker.configure(
         {
             "listeners": ",".join(f"{name}://{address}" for name, address in at.items()),
-            "advertised.listeners": ",".join(f"{name}://{where}" for name, where in told.items()),
+            "advertised.listeners": ",".join(
+                f"{name}://{where}" for name, where in advertised.items()
+            ),
             "listener.security.protocol.map": ",".join(map(":".join, PROTOCOLS.items())),
             "ssl.keystore.type": "PEM",
             "ssl.keystore.location": Identity("CN=node", authority).write_pem(directory / "n.pem"),
@@ -74,7 +78,7 @@ def node(
         yield Listening(broker, at, authority)
 
 
-async def test_nothing_is_found_on_a_secured_broker_whatever_the_rights(node: Listening) -> None:
+async def test_healthy_secured_broker_has_no_findings_for_any_user(node: Listening) -> None:
     async with Admin(node.at["LOGIN"], **node.login("admin")) as admin:
         report = await examine(node.at["LOGIN"], **node.login("admin"))
         assert (report.findings, report.notes, report.unseen) == ((), (), ())
@@ -99,7 +103,7 @@ async def test_nothing_is_found_on_a_secured_broker_whatever_the_rights(node: Li
         ("FOREIGN", "advertised-elsewhere", "another cluster"),
     ],
 )
-async def test_an_advertised_address_that_leads_astray(
+async def test_wrong_advertised_address_is_reported(
     node: Listening, listener: str, code: str, words: str
 ) -> None:
     report = await examine(node.at[listener])
@@ -123,7 +127,7 @@ async def test_an_advertised_address_that_leads_astray(
         ("CONTROLLER", "plain", "controller-port", "controller.listener.names"),
     ],
 )
-async def test_a_client_and_a_listener_that_do_not_fit(
+async def test_security_mismatch_between_client_and_listener_is_reported(
     node: Listening, listener: str, client: str, code: str, words: str
 ) -> None:
     options = {
@@ -148,7 +152,7 @@ async def test_a_client_and_a_listener_that_do_not_fit(
         (b"", "closed"),
     ],
 )
-async def test_another_server_at_the_port(answer: bytes, code: str) -> None:
+async def test_non_kafka_server_on_the_port_is_reported(answer: bytes, code: str) -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             if await reader.read(4096):
@@ -161,14 +165,14 @@ async def test_another_server_at_the_port(answer: bytes, code: str) -> None:
     assert codes(report) == [code]
 
 
-async def test_ports_at_which_nothing_answers() -> None:
+async def test_unresponsive_and_closed_ports_are_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         address = f"127.0.0.1:{frozen.getsockname()[1]}"
         await until_found(lambda: examine_addresses(address, {}, timeout_s=0.2), "silent")
     assert codes(await examine(f"127.0.0.1:{free_port()}")) == ["refused"]
 
 
-async def test_addresses_that_no_client_should_be_given(
+async def test_http_address_and_mixed_clusters_are_reported(
     node: Listening, shared_broker: RunningBroker
 ) -> None:
     assert (
@@ -179,7 +183,7 @@ async def test_addresses_that_no_client_should_be_given(
     assert codes(await examine(both)) == ["several-clusters"]
 
 
-def test_the_command_prints_and_ends_by_what_it_finds(
+def test_command_output_and_exit_status_reflect_the_findings(
     node: Listening, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     assert main(["doctor", "-b", node.at["PLAINTEXT"], "--timeout", "30"]) == 0

@@ -1,4 +1,4 @@
-"""What the tools say to whoever sits before them: questions, names that are not there."""
+"""Tests the commands' confirmation prompts and their messages about unknown names."""
 
 import asyncio
 import os
@@ -32,7 +32,7 @@ def with_topic(shared_broker: RunningBroker, name: str, values: list[bytes]) -> 
 
 
 def on_a_terminal(answer: bytes, *words: str) -> tuple[int, str]:
-    """The exit code and what stood on the terminal."""
+    """Run a command on a terminal, and return its exit status and the terminal's output."""
     ours, theirs = pty.openpty()
     process = subprocess.Popen(
         [sys.executable, "-m", "minikafka", *words],
@@ -47,12 +47,12 @@ def on_a_terminal(answer: bytes, *words: str) -> tuple[int, str]:
     while True:
         try:
             shown += os.read(ours, 4096)
-        except OSError:  # the other end is closed and everything is read
+        except OSError:  # The other end is closed and all output has been read.
             os.close(ours)
             return code, shown.decode()
 
 
-def test_a_person_is_asked_before_a_topic_is_emptied(
+def test_deleting_all_records_asks_for_confirmation(
     shared_broker: RunningBroker, capfd: pytest.CaptureFixture[str]
 ) -> None:
     with_topic(shared_broker, "people-empty", [b"a", b"b"])
@@ -61,11 +61,13 @@ def test_a_person_is_asked_before_a_topic_is_emptied(
     assert "2 records, which is every record in partition 0 of people-empty. Continue?" in shown
     assert main(["topics", "offsets", "people-empty", "-t", "earliest", "--json"]) == 0
     assert '"offset": 0' in capfd.readouterr().out
-    assert main(["topics", "delete-records", "people-empty", "--json"]) == 0, "scripts go on"
+    assert main(["topics", "delete-records", "people-empty", "--json"]) == 0, (
+        "no terminal, no prompt"
+    )
     assert '"startOffset": 2' in capfd.readouterr().out
 
 
-def test_a_reader_that_goes_ends_a_consumer_that_waits(shared_broker: RunningBroker) -> None:
+def test_idle_consumer_exits_when_stdout_is_closed(shared_broker: RunningBroker) -> None:
     with_topic(shared_broker, "people-head", [b"a"])
     consumer = subprocess.Popen(
         [sys.executable, "-m", "minikafka", "consume", "people-head"],
@@ -82,15 +84,15 @@ def test_a_reader_that_goes_ends_a_consumer_that_waits(shared_broker: RunningBro
     consumer.stderr.close()
 
 
-def test_deleting_goes_on_after_a_name_that_is_not_there(
+def test_delete_continues_after_an_unknown_topic(
     shared_broker: RunningBroker, capfd: pytest.CaptureFixture[str]
 ) -> None:
     for name in ("people-a", "people-b"):
         with_topic(shared_broker, name, [])
     assert main(["topics", "delete", "people-a", "people-nosuch", "people-b"]) == 1
-    complaint = capfd.readouterr().err
-    assert "people-nosuch" in complaint
-    assert "deleted: people-a, people-b" in complaint
+    message = capfd.readouterr().err
+    assert "people-nosuch" in message
+    assert "deleted: people-a, people-b" in message
     assert main(["topics", "list"]) == 0
     assert not {"people-a", "people-b"} & set(capfd.readouterr().out.split())
 
@@ -98,14 +100,14 @@ def test_deleting_goes_on_after_a_name_that_is_not_there(
 @pytest.mark.parametrize(
     "words", [["configs", "describe", "broker", "9"], ["cluster", "log-dirs", "--broker", "9"]]
 )
-def test_a_broker_that_is_not_there(words: list[str], capfd: pytest.CaptureFixture[str]) -> None:
+def test_unknown_broker_id_is_reported(words: list[str], capfd: pytest.CaptureFixture[str]) -> None:
     assert main(words) == 1
     assert (
         capfd.readouterr().err == f"minikafka {words[0]}: there is no broker 9; the brokers are 0\n"
     )
 
 
-def test_words_of_other_tools(
+def test_arguments_in_the_style_of_other_tools_are_accepted(
     shared_broker: RunningBroker, capfd: pytest.CaptureFixture[str]
 ) -> None:
     create = "topics --create --topic people-habit --partitions 1 --config retention.ms=5"
@@ -116,10 +118,10 @@ def test_words_of_other_tools(
     assert capfd.readouterr() == ("", "")
 
 
-def test_consuming_says_that_a_topic_is_new(capfd: pytest.CaptureFixture[str]) -> None:
-    for told in ("minikafka consume: the topic people-typo does not exist; ", ""):
+def test_consume_warns_about_a_missing_topic(capfd: pytest.CaptureFixture[str]) -> None:
+    for warning in ("minikafka consume: the topic people-typo does not exist; ", ""):
         assert main(["consume", "people-typo", "-e"]) == 0
-        printed, complaint = capfd.readouterr()
+        printed, message = capfd.readouterr()
         assert printed == ""
-        assert complaint.startswith(told)
-        assert bool(complaint) == bool(told)
+        assert message.startswith(warning)
+        assert bool(message) == bool(warning)
