@@ -47,7 +47,7 @@ class Gap(NamedTuple):
 class Survey:
     """Runs the requests of one cluster inspection and records the data that could not be fetched.
 
-    Each request times out after `timeout_s`. With a `liveness`, that limit applies only while a
+    Each request times out after `timeout_s`. With a liveness check, that limit applies only while a
     broker is unavailable, and a cluster that is merely slow gets one minute. A broker that has
     timed out is not queried again, so it delays the inspection only once.
     """

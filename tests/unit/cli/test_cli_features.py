@@ -49,7 +49,7 @@ def test_feature_dependencies_match_kafka(capfd: pytest.CaptureFixture[str]) -> 
 
 
 @pytest.mark.parametrize(
-    ("word", "complaint"),
+    ("word", "message"),
     [
         ("group.version", "Invalid feature format: group.version. Expected format: 'feature="),
         ("group.version=x", "Invalid version format: x for feature group.version"),

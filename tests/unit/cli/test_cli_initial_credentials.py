@@ -34,7 +34,7 @@ def test_generated_salts_are_random() -> None:
 
 
 @pytest.mark.parametrize(
-    ("word", "complaint"),
+    ("word", "message"),
     [
         ("x", "Failed to find equals sign in SCRAM argument 'x'"),
         ("SCRAM-SHA-1=[name=a,password=a]", "The add-scram mechanism SCRAM-SHA-1 is not supported"),

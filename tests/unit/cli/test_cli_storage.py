@@ -191,7 +191,7 @@ def test_initial_feature_levels_follow_the_release(
 
 
 @pytest.mark.parametrize(
-    ("settings", "words", "complaint"),
+    ("settings", "words", "message"),
     [
         (DYNAMIC, [], "you must specify one of the following"),
         (STATIC, ["--standalone"], "You cannot specify controller.quorum.voters"),
@@ -222,7 +222,7 @@ def test_invalid_options_write_nothing(
 
 
 @pytest.mark.parametrize(
-    ("voters", "complaint"),
+    ("voters", "message"),
     [
         ("1@h:1:short", "no id of 22 characters"),
         (f"1@h1:1:{DIRECTORY},1@h2:2:MvDxzVmcRsaTz33bUuRU6A", "Node id 1 was specified more"),

@@ -36,7 +36,7 @@ def test_offset_file_formats_are_accepted(tmp_path: Path, content: str | bytes) 
 
 
 @pytest.mark.parametrize(
-    ("content", "complaint"),
+    ("content", "message"),
     [
         (
             "orders,0,7\norders,1,1.23457E+10\n",

@@ -129,7 +129,7 @@ def test_throttle_of_a_running_reassignment_is_not_reported() -> None:
 
 
 @pytest.mark.parametrize(
-    ("code", "visit"),
+    ("code", "probe"),
     [
         ("unknown-name", Probe(AT, Obstacle.UNKNOWN_NAME, "Name or service not known")),
         ("unreachable", Probe(AT, Obstacle.UNREACHABLE, "No route to host")),

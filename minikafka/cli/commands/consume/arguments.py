@@ -29,8 +29,7 @@ values for -o:
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka consume",
-        description="Read records from topics and write them to stdout. "
-        "By default, only the values are printed.",
+        description="Read records and write them to stdout, by default only their values.",
     )
     found.formatter_class = RawDescriptionHelpFormatter
     found.epilog = _EPILOG

@@ -100,7 +100,7 @@ async def _play(stage: Stage) -> Steps:
     for assignor, how in _ASSIGNORS.items():
         yield step._replace(next=f"Remove {_LEAVER} with the {assignor} assignor")
         paused, moved = await _leave(stage, assignor)
-        counts = f"{paused or 'none'} paused and {moved or 'none'} moved"
+        counts = f"{paused or 'none'} had to pause and {moved or 'none'} changed owner"
         outcome = f"Of the four partitions that B and C were reading, {counts}."
         step = Step(assignor, f"{outcome} {how}")
     yield step
