@@ -84,6 +84,11 @@ def parser() -> ArgumentParser:
         choices=("read_uncommitted", "read_committed"),
         help="with read_committed, skip records of aborted and open transactions",
     )
+    _add_output(found)
+    return found
+
+
+def _add_output(found: ArgumentParser) -> None:
     layout = found.add_mutually_exclusive_group()
     layout.add_argument(
         "-f", "--format", help="the output format of a record, such as '%%k: %%s\\n'"
@@ -105,4 +110,3 @@ def parser() -> ArgumentParser:
         "-Z", "--null", action="store_true", help="print null keys and values as NULL"
     )
     found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
-    return found

@@ -59,6 +59,27 @@ def parser() -> ArgumentParser:
         help="reset the offsets of a group that has no members; only prints the plan unless "
         "--execute is given",
     )
+    _add_resetting(resetting)
+
+    exporting = actions.add_parser(
+        "export-offsets", help="print a group's offsets in the format of reset-offsets --from-file"
+    )
+    exporting.add_argument("group", metavar="GROUP", help="the group id")
+    _add_topics(exporting, "(default: all)")
+
+    deleting_offsets = actions.add_parser(
+        "delete-offsets", help="delete committed offsets of a group"
+    )
+    deleting_offsets.add_argument("group", metavar="GROUP", help="the group id")
+    _add_topics(deleting_offsets, "", required=True)
+    for action in (listing, describing, lagging, deleting):
+        add_regex(action, "-r")
+    for action in actions.choices.values():
+        add_admin_connection(action)
+    return found
+
+
+def _add_resetting(resetting: ArgumentParser) -> None:
     resetting.add_argument("group", metavar="GROUP", help="the group id")
     _add_topics(resetting, "(default: all partitions with committed offsets)")
     target = resetting.add_mutually_exclusive_group(required=True)
@@ -103,21 +124,6 @@ def parser() -> ArgumentParser:
         help="the type of the group, if the group does not exist yet",
     )
     resetting.add_argument("--execute", action="store_true", help="commit the new offsets")
-
-    exporting = actions.add_parser(
-        "export-offsets", help="print a group's offsets in the format of reset-offsets --from-file"
-    )
-    exporting.add_argument("group", metavar="GROUP", help="the group id")
-    _add_topics(exporting, "(default: all)")
-
-    forgetting = actions.add_parser("delete-offsets", help="delete committed offsets of a group")
-    forgetting.add_argument("group", metavar="GROUP", help="the group id")
-    _add_topics(forgetting, "", required=True)
-    for action in (listing, describing, lagging, deleting):
-        add_regex(action, "-r")
-    for action in actions.choices.values():
-        add_admin_connection(action)
-    return found
 
 
 def _add_topics(parser: ArgumentParser, otherwise: str, *, required: bool = False) -> None:

@@ -21,10 +21,10 @@ def parser() -> ArgumentParser:
         metavar="VERSION",
         help="the release, such as 4.0-IV0 (default: the newest)",
     )
-    needing = actions.add_parser(
+    dependencies = actions.add_parser(
         "feature-dependencies", help="print the dependencies of feature levels"
     )
-    needing.add_argument(
+    dependencies.add_argument(
         "-f",
         "--feature",
         dest="features",
@@ -36,13 +36,16 @@ def parser() -> ArgumentParser:
     _add_repair(
         actions.add_parser("repair", help="skip corrupt batches in the logs of a stopped node")
     )
-    telling = actions.add_parser(
-        "info", help="show which cluster and node the directories belong to"
-    )
-    telling.add_argument("--json", action="store_true", help="print one JSON document")
+    info = actions.add_parser("info", help="show which cluster and node the directories belong to")
+    info.add_argument("--json", action="store_true", help="print one JSON document")
     formatting = actions.add_parser("format", help="format the directories of a node")
-    for action in (telling, formatting):
+    for action in (info, formatting):
         action.add_argument("-c", "--config", required=True, help="the node's server.properties")
+    _add_formatting(formatting)
+    return found
+
+
+def _add_formatting(formatting: ArgumentParser) -> None:
     formatting.add_argument(
         "-t", "--cluster-id", required=True, help="the id of the node's cluster"
     )
@@ -96,7 +99,6 @@ def parser() -> ArgumentParser:
         metavar="ID@HOST:PORT:DIRECTORY-ID,…",
         help="the initial voters of a dynamic quorum; use the same list on each of them",
     )
-    return found
 
 
 def _add_repair(repairing: ArgumentParser) -> None:

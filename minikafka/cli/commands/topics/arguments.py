@@ -30,48 +30,7 @@ def parser() -> ArgumentParser:
     )
 
     creating = actions.add_parser("create", help="create a topic")
-    creating.add_argument("topic", metavar="TOPIC", help="the name of the topic")
-    creating.add_argument(
-        "-p",
-        "-P",
-        "--partitions",
-        type=int,
-        default=-1,
-        metavar="N",
-        help="the number of partitions (default: the broker's num.partitions)",
-    )
-    creating.add_argument(
-        "-r",
-        "-R",
-        "--replication-factor",
-        type=int,
-        default=-1,
-        metavar="N",
-        help="the number of replicas (default: the broker's default.replication.factor)",
-    )
-    creating.add_argument(
-        "-c",
-        "--topic-config",
-        dest="topic_configs",
-        action="append",
-        default=[],
-        metavar="KEY=VALUE",
-        help="set a topic config; may be repeated",
-    )
-    creating.add_argument(
-        "--replica-assignment",
-        metavar="A:B,C:D",
-        help="the broker ids of each partition's replicas, with colons between replicas and "
-        "commas between partitions",
-    )
-    creating.add_argument(
-        "--if-not-exists", action="store_true", help="succeed even if the topic already exists"
-    )
-    creating.add_argument(
-        "--validate-only",
-        action="store_true",
-        help="validate the request without creating the topic",
-    )
+    _add_creating(creating)
 
     deleting = actions.add_parser("delete", help="delete topics and their records")
     deleting.add_argument("topics", nargs="+", metavar="TOPIC", help="the names of the topics")
@@ -118,6 +77,51 @@ def parser() -> ArgumentParser:
     for action in actions.choices.values():
         add_admin_connection(action)
     return found
+
+
+def _add_creating(creating: ArgumentParser) -> None:
+    creating.add_argument("topic", metavar="TOPIC", help="the name of the topic")
+    creating.add_argument(
+        "-p",
+        "-P",
+        "--partitions",
+        type=int,
+        default=-1,
+        metavar="N",
+        help="the number of partitions (default: the broker's num.partitions)",
+    )
+    creating.add_argument(
+        "-r",
+        "-R",
+        "--replication-factor",
+        type=int,
+        default=-1,
+        metavar="N",
+        help="the number of replicas (default: the broker's default.replication.factor)",
+    )
+    creating.add_argument(
+        "-c",
+        "--topic-config",
+        dest="topic_configs",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="set a topic config; may be repeated",
+    )
+    creating.add_argument(
+        "--replica-assignment",
+        metavar="A:B,C:D",
+        help="the broker ids of each partition's replicas, with colons between replicas and "
+        "commas between partitions",
+    )
+    creating.add_argument(
+        "--if-not-exists", action="store_true", help="succeed even if the topic already exists"
+    )
+    creating.add_argument(
+        "--validate-only",
+        action="store_true",
+        help="validate the request without creating the topic",
+    )
 
 
 def _add_records(records: ArgumentParser) -> None:
