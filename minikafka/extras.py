@@ -1,9 +1,12 @@
-"""What to tell somebody who lacks the packages of an optional extra.
+"""Builds the installation hint that is shown when the packages of an optional extra are missing.
 
-minikafka is on no package index, so asking one for `minikafka[...]` finds nothing or a stranger's
-package. The packages themselves can be installed wherever minikafka came from.
+minikafka is not on a package index, so installing `minikafka[...]` would fail or fetch an unrelated
+package. The hint therefore names the required packages directly.
 """
 
+import shlex
+import sys
+from pathlib import Path
 from typing import Final
 
 _COMPRESSION: Final = ("cramjam>=2.9", "lz4>=4.3")
@@ -26,10 +29,28 @@ REQUIREMENTS: Final = {
         "py-spy>=0.4; platform_system == 'Linux'",
     ),
 }
-"""As in pyproject.toml; a test compares them."""
+"""The requirements of each extra. A test checks that they match pyproject.toml."""
 
 
 def install_hint(extra: str) -> str:
-    """The extra's name and the command that installs it, to follow "... needs"."""
-    quoted = " ".join(f'"{requirement}"' for requirement in REQUIREMENTS[extra])
-    return f"the extra minikafka[{extra}]: pip install {quoted}"
+    """Return the name of an extra and how to install it, as text that can follow "needs".
+
+    The instruction fits the tool that created the running environment: pip, pipx or uv.
+    """
+    quoted = [f'"{requirement}"' for requirement in REQUIREMENTS[extra]]
+    return f"the extra minikafka[{extra}]: {_instruction(Path(sys.prefix), quoted)}"
+
+
+def _instruction(environment: Path, requirements: list[str]) -> str:
+    packages = " ".join(requirements)
+    options = " ".join(f"--with {requirement}" for requirement in requirements)
+    if (environment / "pipx_metadata.json").exists():
+        if environment.parent.name == "venvs":
+            return f"pipx inject {shlex.quote(environment.name)} {packages}"
+        return f"repeat your `pipx run` command with {options}"
+    if (environment / "uv-receipt.toml").exists():
+        return f"repeat your `uv tool install` command with {options}"
+    # uvx runs a tool from a temporary environment in the `archive-vN` directory of uv's cache.
+    if environment.parent.name.startswith("archive-v"):
+        return f"repeat your `uvx` command with {options}"
+    return f"pip install {packages}"

@@ -1,7 +1,8 @@
-"""`minikafka <command>`: finds the command, runs it, turns its end into an exit code.
+"""Dispatches `minikafka <command>` and converts the command's outcome to an exit status.
 
-Only the package of that command is imported: first its `arguments`, so that `--help` answers at
-once, and when the words have been understood its `command`, and with it the SDK (ADR 16).
+Only the selected command's package is imported. Its `arguments` module is imported first, so that
+`--help` is fast. Its `command` module, which loads the SDK, is imported after the arguments have
+been parsed (ADR 16).
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final, TextIO
 
 from minikafka import __version__
+from minikafka.cli.compatibility import move_connection_options_last, normalize_arguments
 from minikafka.cli.exits import FAILED, INTERRUPTED, OK, USAGE, IncompleteError, ToolError
-from minikafka.cli.habits import connection_last, in_our_words
 from minikafka.runtime.printable import printable
 
 if TYPE_CHECKING:
@@ -24,29 +25,42 @@ if TYPE_CHECKING:
 USAGE_TEXT: Final = """\
 usage: minikafka <command> [arguments]
 
-  broker    run a broker (the same as minikafka-broker)
-  up        run a cluster of brokers on this machine
-  console   show a cluster in the browser, as it moves
-  produce   write records: lines, a format of your choice or JSON from stdin
-  consume   read records, in a format of your choice or as JSON
-  topics    list, describe, create, delete, alter; offsets, sizes, delete-records
-  partitions  reassign replicas, watch and cancel their moves; elect leaders
-  groups    list, describe, lag, delete; reset-offsets, export-offsets, delete-offsets
-  transactions  list, describe; find and abort those that hang
-  configs   list, describe, alter: of topics, brokers, groups, client metrics
-  cluster   health, describe, quorum, features, log-dirs, api-versions; retire, voters
-  doctor    find out what is wrong with a cluster or a node, and what to change
-  acls      list, add, remove
-  users     list, set, delete: the passwords for SCRAM
-  quotas    describe, alter: of users, client ids and addresses
-  monitoring  write a scrape configuration and alerts for Prometheus, a dashboard for Grafana
-  storage   format data directories, say what is in them, make ids
-  dump-log  print what is in log segments, indexes and snapshots
-  bench     answer questions about Kafka by experiment: list, run, report, profile
-  completion  let Tab complete these words in bash, zsh and fish
-  version   print the version
+Run a cluster:
+  broker        run a broker (the same as minikafka-broker)
+  up            run a cluster of brokers on this machine
 
-`minikafka <command> --help` tells more.
+Produce and consume:
+  produce       send records from stdin as lines, in a custom format or as JSON
+  consume       print records as lines, in a custom format or as JSON
+
+Administer a cluster:
+  topics        create, describe, alter and delete topics
+  partitions    reassign replicas and elect leaders
+  groups        describe groups, show their lag and reset their offsets
+  transactions  list transactions and abort hanging ones
+  configs       describe and alter the configs of topics, brokers and groups
+  cluster       check health, describe the quorum, retire brokers, change voters
+
+Control access:
+  acls          list, add and remove ACLs
+  users         manage SASL/SCRAM users and their passwords
+  quotas        describe and alter client quotas
+
+Monitor and troubleshoot:
+  console       serve a live view of a cluster for the web browser
+  doctor        diagnose a cluster or a node and suggest fixes
+  monitoring    write configuration files for Prometheus and Grafana
+  bench         run performance experiments and profile a broker
+
+Work with data directories:
+  storage       format, inspect and repair data directories
+  dump-log      print the contents of log segments, indexes and snapshots
+
+Other commands:
+  completion    print a tab completion script for bash, zsh or fish
+  version       print the version
+
+Run `minikafka <command> --help` for the options of a command.
 """
 
 _TOOLS: Final = (
@@ -72,8 +86,10 @@ _TOOLS: Final = (
 
 
 def main(words: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code."""
-    command, *rest = connection_last(sys.argv[1:] if words is None else words) or ["help"]
+    """Run the command named in the arguments and return its exit status."""
+    command, *rest = move_connection_options_last(sys.argv[1:] if words is None else words) or [
+        "help"
+    ]
     match command:
         case "version" | "--version":
             sys.stdout.write(f"minikafka {__version__}\n")
@@ -108,49 +124,51 @@ def _parser(tool: str) -> ArgumentParser:
 
 
 def _run_tool(command: str, words: Sequence[str]) -> int:
-    """Turn every exception of a tool into an exit code and what is wrong on stderr."""
-    _speak_utf8(sys.stdout)
-    _speak_utf8(sys.stderr)
+    """Run a command, converting expected exceptions to a message on stderr and an exit status."""
+    _use_utf8(sys.stdout)
+    _use_utf8(sys.stderr)
     try:
-        words = in_our_words(command, words)
+        words = normalize_arguments(command, words)
         options = _parser(command).parse_args(words)
         code = int(import_module(f"{_package(command)}.command").run(options))
         sys.stdout.flush()
         return code
-    except SystemExit as end:  # argparse has said why
+    except SystemExit as end:  # argparse has already printed a message.
         return end.code if isinstance(end.code, int) else USAGE
     except IncompleteError as error:
-        return _complain(command, error.lines, FAILED)
+        return _print_errors(command, error.lines, FAILED)
     except ToolError as error:
-        return _complain(command, [str(error)], error.exit_code)
+        return _print_errors(command, [str(error)], error.exit_code)
     except BrokenPipeError:
-        return _reader_has_gone()
+        return _handle_broken_pipe()
     except KeyboardInterrupt:
         return INTERRUPTED
     except OSError as error:
         where = f"{error.filename}: " if error.filename else ""
-        return _complain(command, [f"{where}{error.strerror or error}"], FAILED)
+        return _print_errors(command, [f"{where}{error.strerror or error}"], FAILED)
 
 
-def _complain(command: str, lines: list[str], code: int) -> int:
+def _print_errors(command: str, lines: list[str], code: int) -> int:
     try:
         sys.stdout.flush()
     except BrokenPipeError:
-        _reader_has_gone()
+        _handle_broken_pipe()
     for line in lines:
         sys.stderr.write(f"minikafka {command}: {printable(' '.join(line.split()))}\n")
     return code
 
 
-def _reader_has_gone() -> int:
-    """The reader of stdout has closed it (`| head`): end silently, as by SIGPIPE."""
-    # The interpreter flushes stdout again at exit: discard the rest.
+def _handle_broken_pipe() -> int:
+    """Handle a closed stdout pipe, as with `| head`, by silently returning the status for
+    SIGPIPE.
+    """
+    # The interpreter flushes stdout again at exit, so discard the remaining output.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return 128 + signal.SIGPIPE
 
 
-def _speak_utf8(stream: TextIO) -> None:
-    """Write records as UTF-8 whatever the locale is."""
+def _use_utf8(stream: TextIO) -> None:
+    """Make a text stream use UTF-8 regardless of the locale."""
     reconfigure = getattr(stream, "reconfigure", None)
     if reconfigure is not None:
         reconfigure(encoding="utf-8", errors="surrogateescape")

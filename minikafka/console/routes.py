@@ -1,11 +1,14 @@
-"""The paths below `api/`. A GET never changes the cluster; everything that does is a POST."""
+"""The routes of the console's HTTP API, relative to `api/`.
+
+GET requests never change the cluster. All changes use POST.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
-from minikafka.console.asking import Arguments
+from minikafka.console.arguments import Arguments
 from minikafka.console.views import (
     access,
     cluster,
@@ -17,10 +20,12 @@ from minikafka.console.views import (
     transactions,
     writing,
 )
-from minikafka.console.watching.visit import Visit
+from minikafka.console.watching.session import Session
 
-Handler = Callable[[Visit, Arguments], Awaitable[object]]
-"""Returns what JSON can hold, or for a file an async generator of its bytes."""
+Handler = Callable[[Session, Arguments], Awaitable[object]]
+"""A request handler. It returns a JSON-serializable value, or an async generator of bytes for a
+file download.
+"""
 
 VIEWS: Final[Mapping[str, Handler]] = {
     "cluster": cluster.overview,

@@ -1,4 +1,4 @@
-"""The HTTP server: the page's files, and the answers to its requests."""
+"""The console's HTTP server, which serves the static web page and its JSON API."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from aiohttp.typedefs import Handler as WebHandler
 
 from minikafka import __version__
 from minikafka.console import guards
-from minikafka.console.asking import Arguments, Json, Refusal
+from minikafka.console.arguments import Arguments, Json, RequestError
 from minikafka.console.options import ConsoleOptions
 from minikafka.console.routes import CHANGES, VIEWS
 from minikafka.console.views.cluster import keep_history
-from minikafka.console.watching.visit import Visit, Visits
-from minikafka.console.what_if.director import Director
+from minikafka.console.watching.session import Session, SessionManager
+from minikafka.console.what_if.runner import SceneRunner
 from minikafka.operations import OperationError
 from minikafka.runtime.entropy import new_nonce
 from minikafka.testing.cluster import Cluster
@@ -43,9 +43,11 @@ _WRITE_TIMEOUT_S: Final = 30
 
 
 class Console:
-    """Serves from `start` to `close`, or within `async with`; `url` is where, with the token.
+    """The web console's HTTP server. Use `start` and `close`, or use it as an async context
+    manager.
 
-    With `breakable`, the test cluster that the options name, it offers What if.
+    After startup, `url` is the console's address, including the token if there is one. Pass the
+    test cluster that `options` refers to as `breakable` to enable the What if page.
     """
 
     url: str
@@ -53,14 +55,14 @@ class Console:
     def __init__(self, options: ConsoleOptions, breakable: Cluster | None = None) -> None:
         self._options = options
         self._token = options.token or (None if guards.is_loopback(options.host) else new_nonce())
-        self._visits = Visits(options)
+        self._sessions = SessionManager(options)
         self._downloads = asyncio.Semaphore(_DOWNLOADS_AT_ONCE)
-        self._director = None if breakable is None else Director(breakable)
+        self._scenes = None if breakable is None else SceneRunner(breakable)
         self._views = {**VIEWS, "about": self._about}
         self._changes = dict(CHANGES)
-        if self._director is not None:
-            self._views["what-if"] = self._director.view
-            self._changes |= self._director.changes
+        if self._scenes is not None:
+            self._views["what-if"] = self._scenes.view
+            self._changes |= self._scenes.changes
         self._files = {
             path.relative_to(_PAGE).as_posix(): (path.read_bytes(), _CONTENT_TYPES[path.suffix])
             for path in _PAGE.rglob("*")
@@ -76,9 +78,10 @@ class Console:
         )
 
     async def start(self) -> None:
-        """Listen; the cluster is not asked before a page does.
+        """Start listening. The console does not connect to the cluster until a page requests data.
 
-        Raises OSError, OverflowError, and ConfigError for options that no client takes.
+        Raises OSError or OverflowError if the address cannot be used, and ConfigError if the client
+        options are invalid.
         """
         Admin(self._options.bootstrap, **self._options.client)
         if self._options.schema_registry is not None:
@@ -90,13 +93,13 @@ class Console:
         await web.SockSite(self._runner, listener).start()
         name = socket.gethostname() if host in ("", "0.0.0.0", "::") else host
         self.url = f"http://{f'[{name}]' if ':' in name else name}:{listener.getsockname()[1]}/"
-        if self._token is not None:  # behind `#` it reaches no log of a proxy
+        if self._token is not None:  # A token in the URL fragment does not appear in proxy logs.
             self.url += f"#/cluster?{urlencode({'token': self._token})}"
 
     async def close(self) -> None:
-        """Stop listening, end a scene that is playing, and disconnect."""
+        """Stop listening, stop any running scene and disconnect from the cluster."""
         await self._runner.cleanup()
-        await self._visits.close()
+        await self._sessions.close()
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -110,7 +113,7 @@ class Console:
         try:
             guards.check_host(request.headers, self._token)
             return await handler(request)
-        except Refusal as refusal:
+        except RequestError as refusal:
             return web.Response(status=refusal.status, text=str(refusal))
         except OperationError as error:
             return web.Response(status=HTTPStatus.CONFLICT, text=str(error))
@@ -121,7 +124,7 @@ class Console:
     async def _file(self, request: web.Request) -> web.Response:
         found = self._files.get(request.match_info["path"] or "index.html")
         if found is None:
-            raise Refusal("There is no such file.", HTTPStatus.NOT_FOUND)
+            raise RequestError("There is no such file.", HTTPStatus.NOT_FOUND)
         return web.Response(body=found[0], content_type=found[1], charset="utf-8")
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
@@ -131,24 +134,29 @@ class Console:
             guards.check_change(request.content_type, read_only=self._options.read_only)
         handler = (self._changes if is_change else self._views).get(request.match_info["path"])
         if handler is None:
-            raise Refusal("There is no such request.", HTTPStatus.NOT_FOUND)
+            raise RequestError("There is no such API route.", HTTPStatus.NOT_FOUND)
         arguments = Arguments(await _body(request) if is_change else request.query)
-        with self._visits.join() as visit:
-            result = await handler(visit, arguments)
+        with self._sessions.join() as session:
+            result = await handler(session, arguments)
             if is_change:
-                visit.readings.forget()
+                session.cache.forget()
             if isinstance(result, AsyncGenerator):
-                async with self._downloads:  # each holds a record, for as long as its browser takes
+                # Limit downloads, because each keeps a record in memory until the browser has read
+                # it.
+                async with self._downloads:
                     return await _send_file(request, result)
         return web.json_response(result)
 
-    async def _about(self, visit: Visit, _: Arguments) -> Json:
-        """Every page asks this again and again, whatever it shows."""
-        keep_history(visit)
+    async def _about(self, session: Session, _: Arguments) -> Json:
+        """Return the console's version and capabilities, and keep the history up to date.
+
+        Every open page polls this route, regardless of which view it shows.
+        """
+        keep_history(session)
         return {
             "version": __version__,
             "readOnly": self._options.read_only,
-            "whatIf": self._director is not None,
+            "whatIf": self._scenes is not None,
             "registry": self._options.schema_registry is not None,
         }
 
@@ -161,17 +169,18 @@ async def _body(request: web.Request) -> object:
     try:
         return json.loads(await request.read())
     except (ValueError, RecursionError):
-        raise Refusal("The body is not JSON.") from None
+        raise RequestError("The request body is not valid JSON.") from None
 
 
 async def _send_file(
     request: web.Request, pieces: AsyncGenerator[bytes, None]
 ) -> web.StreamResponse:
-    """The next piece is read when the browser has taken the last one."""
+    """Stream a file download, reading each chunk only after the previous one has been sent."""
     response = web.StreamResponse(headers={"Content-Disposition": "attachment"})
     response.content_type = "application/octet-stream"
     async with aclosing(pieces):
-        piece = await anext(pieces, None)  # its failure can still be told
+        # A failure before the response starts can still be reported.
+        piece = await anext(pieces, None)
         await response.prepare(request)
         try:
             while piece is not None:
@@ -179,8 +188,8 @@ async def _send_file(
                     async with asyncio.timeout(_WRITE_TIMEOUT_S):
                         await response.write(piece[start : start + _WRITE_BYTES])
                 piece = await anext(pieces, None)
-        except (Refusal, ClientError, TimeoutError, ConnectionError):
-            # Broken off, so that the browser does not keep a part for the whole.
+        except (RequestError, ClientError, TimeoutError, ConnectionError):
+            # Abort the connection, so that the browser does not treat a partial file as complete.
             if request.transport is not None:
                 request.transport.abort()
     return response

@@ -1,4 +1,6 @@
-"""A cluster from the outside: a client's way to it, then its state and its groups."""
+"""Examines a cluster as a client: first the connection path, then the cluster's state and
+groups.
+"""
 
 from __future__ import annotations
 
@@ -7,15 +9,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.doctor.findings import Finding, Report
+from minikafka.doctor.judging.connection import (
+    judge_connection,
+    reached_brokers,
+    skipped_connection_checks,
+    web_address,
+)
 from minikafka.doctor.judging.groups import judge_activity
 from minikafka.doctor.judging.replication import judge_replication
 from minikafka.doctor.judging.retention import judge_retention
-from minikafka.doctor.judging.way import judge_way, reached_brokers, unseen_on_way, web_address
 from minikafka.doctor.judging.wording import some
 from minikafka.doctor.observations import Activity, Address
 from minikafka.doctor.observing.activity import observe_activity
 from minikafka.doctor.observing.cluster import observe_cluster
-from minikafka.doctor.observing.visits import CLIENT_ID, as_client, follow_way
+from minikafka.doctor.observing.probes import CLIENT_ID, as_client, probe_connection_path
 from minikafka.operations import Gap, Survey, list_groups
 from minikafka_client import Admin, AuthorizationError, ClientError
 from minikafka_client.config import ClientConfig
@@ -33,25 +40,33 @@ async def examine_addresses(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """Follow the way of a client with these arguments of `Admin`, then `examine_cluster`.
+    """Check that a client can reach the cluster from the bootstrap addresses, then examine the
+    cluster.
 
-    Raises ConfigError for arguments that no client takes.
+    `client_options` are keyword arguments for `Admin`. Raises ConfigError if they are invalid.
     """
     options: dict[str, Any] = {"client_id": CLIENT_ID, **client_options}
     config = ClientConfig.of(bootstrap, options)
     addresses = [Address(*each) for each in config.bootstrap]
-    way = await follow_way(addresses, as_client(config.security, timeout_s))
+    connection_path = await probe_connection_path(addresses, as_client(config.security, timeout_s))
     urls = [each for each in bootstrap.split(",") if each.startswith(("http://", "https://"))]
-    report = Report.of([*map(web_address, urls), *judge_way(way)], unseen_on_way(way))
-    reached = reached_brokers(way)
-    misled = [id_ for id_, at in way.advertised.items() if id_ not in reached and not at.obstacle]
+    report = Report.of(
+        [*map(web_address, urls), *judge_connection(connection_path)],
+        skipped_connection_checks(connection_path),
+    )
+    reached = reached_brokers(connection_path)
+    misled = [
+        id_
+        for id_, at in connection_path.advertised.items()
+        if id_ not in reached and not at.obstacle
+    ]
     if not reached or misled:
-        return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client does not get that far.",))
+        return report + Report(unseen=(f"{UNSEEN_CLUSTER}: a client cannot reach the brokers.",))
     options["connect_timeout_ms"] = timeout_s * 1000
     try:
         async with Admin([str(each.address) for each in reached.values()], **options) as admin:
             survey = Survey(admin, timeout_s)
-            survey.silent_brokers.update(way.advertised.keys() - reached.keys())
+            survey.silent_brokers.update(connection_path.advertised.keys() - reached.keys())
             return report + await _examine(survey, watch_s)
     except ClientError as error:
         return report + _no_answer(error)
@@ -60,10 +75,11 @@ async def examine_addresses(
 async def examine_cluster(
     admin: Admin, *, timeout_s: float = TIMEOUT_S, watch_s: float = WATCH_S
 ) -> Report:
-    """What is wrong with the cluster of a started client; changes nothing, and raises nothing.
+    """Examine the cluster that a started admin client is connected to, and return a report.
 
-    Each question may take `timeout_s`. Groups that are behind and open transactions are watched
-    for up to `watch_s`. Of a huge cluster a bounded part is looked at, and the report says so.
+    This function changes nothing and reports client errors as findings. Each request may take up to
+    `timeout_s`. Lagging groups and open transactions are observed for up to `watch_s`. In a very
+    large cluster only a part is checked, and the report says so.
     """
     try:
         return await _examine(Survey(admin, timeout_s), watch_s)
@@ -76,7 +92,7 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
     groups = await list_groups(survey)
     state, activity = await asyncio.gather(
         observe_cluster(survey, groups),
-        survey.ask("groups", lambda _: observe_activity(survey, groups, watch_s)),
+        survey.try_request("groups", lambda _: observe_activity(survey, groups, watch_s)),
     )
     silent = [each for each in state.silent_brokers if each not in known_silent]
     found = [
@@ -88,19 +104,22 @@ async def _examine(survey: Survey, watch_s: float) -> Report:
 
 
 def _no_answer(error: ClientError) -> Report:
-    remedy = "`minikafka doctor -b HOST:PORT` follows a client's way to it."
-    return Report.of([Finding("no-answer", f"The cluster does not answer ({error}).", remedy)])
+    remedy = "Run `minikafka doctor -b HOST:PORT` to check each step of connecting to the cluster."
+    return Report.of([Finding("no-answer", f"The cluster does not respond ({error}).", remedy)])
 
 
 def _unseen(gaps: Sequence[Gap]) -> Iterator[str]:
-    """One sentence for each reason."""
+    """Yield one sentence for each reason why some checks could not be run."""
     subjects: dict[str, list[str]] = {}
     for gap in gaps:
         reason = gap.reason
         if isinstance(gap.error, AuthorizationError):
-            reason = f"the client lacks the right ({gap.error.code.name})"
+            reason = f"the client is not authorized ({gap.error.code.name})"
         subjects.setdefault(reason, []).append(gap.subject)
     for reason, names in subjects.items():
         yield f"{some(names)}: {reason.removesuffix('.')}."
     if any(isinstance(gap.error, AuthorizationError) for gap in gaps):
-        yield "topics and groups that the client may not describe: brokers do not list them."
+        yield (
+            "topics and groups that the client is not authorized to describe: brokers do not "
+            "list them."
+        )

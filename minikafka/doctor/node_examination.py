@@ -1,4 +1,8 @@
-"""A node from its own machine: settings, directories, process, voters; then as a client sees it."""
+"""Examines a node from the machine that it runs on.
+
+The checks cover the node's settings, directories, process and voters, and then the cluster as a
+client sees it.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,9 @@ from minikafka.doctor.examination import TIMEOUT_S, UNSEEN_CLUSTER, WATCH_S, exa
 from minikafka.doctor.findings import Finding, Report
 from minikafka.doctor.judging.host import judge_closed_port, judge_host, judge_own_port
 from minikafka.doctor.judging.quorum import judge_quorum
-from minikafka.doctor.observations import Address, Host, Visit, Voter
+from minikafka.doctor.observations import Address, Host, Probe, Voter
 from minikafka.doctor.observing.host import User, observe_host
-from minikafka.doctor.observing.visits import CLIENT_ID, Visitor, as_client, knock, visit_all
+from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
 from minikafka.server.node.configuration import Loaded, load
@@ -28,11 +32,11 @@ from minikafka.server.settings.keys.sasl import system_properties
 from minikafka.server.settings.text_file import TextFileError
 from minikafka_client.config import ClientConfig
 
-_UNSEEN_PROCESS: Final = "the node's open files: its process cannot be seen by this user from here."
+_UNSEEN_PROCESS: Final = "the node's open files: its process is not visible to this user."
 
 
 class NodeStart(NamedTuple):
-    """How the node is started: the arguments of `minikafka-broker`, and by whom, if known."""
+    """The arguments with which `minikafka-broker` starts the node, and its system user if known."""
 
     file: str
     overrides: Sequence[str] = ()
@@ -48,8 +52,11 @@ async def examine_node(
     timeout_s: float = TIMEOUT_S,
     watch_s: float = WATCH_S,
 ) -> Report:
-    """The environment counts as it does for the node. Without `bootstrap` a client's way begins at
-    one of the node's listeners. Raises OSError if the file cannot be read, ConfigError.
+    """Examine the node that `start` describes and return a report.
+
+    Environment variables override the settings in the same way as for the node. If `bootstrap` is
+    None, the client checks start at one of the node's listeners. Raises OSError if the settings
+    file cannot be read, and ConfigError if the client options are invalid.
     """
     try:
         loaded = load(read_properties(start.file), start.overrides, os.environ)
@@ -57,24 +64,25 @@ async def examine_node(
     except (SettingError, TextFileError) as error:
         return Report.of([_wrong_setting(start.file, error)])
     host = observe_host(settings, start.user)
-    # The image's variable counts only for empty directories, so it is no matter to one that runs.
+    # The container image uses CLUSTER_ID only to format empty directories, so it does not affect a
+    # running node.
     cluster_id = start.cluster_id or (None if host.process else os.environ.get("CLUSTER_ID"))
     report = Report.of([*judge_host(settings, host, cluster_id), *_misspelt(loaded)])
     report += await _examine_quorum(start.file, settings, host, timeout_s)
     unseen = [] if host.process else [_UNSEEN_PROCESS]
-    door = await _knock_at_own_port(settings, timeout_s)
-    if door is not None and door.obstacle is not None:
-        # Whatever has been found so far is the cause of that.
-        closed = [] if report.findings else [judge_closed_port(host, door)]
+    own_port = await _probe_own_port(settings, timeout_s)
+    if own_port is not None and own_port.obstacle is not None:
+        # Any earlier finding already explains the closed port.
+        closed = [] if report.findings else [judge_closed_port(host, own_port)]
         return report + Report.of(closed, [f"{UNSEEN_CLUSTER}: the node's port is closed."])
-    if door is not None and host.process is None:
-        plainly = as_client(ClientConfig.of(str(door.address), {}).security, timeout_s)
-        (visit,) = (await visit_all([door.address], plainly)).values()
-        if taken := list(judge_own_port(host, visit)):
-            return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node does not run."])
+    if own_port is not None and host.process is None:
+        plainly = as_client(ClientConfig.of(str(own_port.address), {}).security, timeout_s)
+        (probe,) = (await probe_all([own_port.address], plainly)).values()
+        if taken := list(judge_own_port(host, probe)):
+            return report + Report.of(taken, [f"{UNSEEN_CLUSTER}: the node is not running."])
     bootstrap = bootstrap or _own_address(settings, client_options)
     if bootstrap is None:
-        why = "name a broker with -b, and a client's settings for TLS and SASL with -F"
+        why = "specify a broker with -b, and the client's TLS and SASL settings with -F"
         return report + Report.of((), [*unseen, f"{UNSEEN_CLUSTER}: {why}."])
     report += Report.of((), unseen)
     return report + await examine_addresses(
@@ -83,21 +91,25 @@ async def examine_node(
 
 
 def _wrong_setting(file: str, error: Exception) -> Finding:
-    problem = f"A node does not start with {file}: {str(error).removesuffix('.')}."
-    return Finding("wrong-setting", problem, "docs/configuration.md has every setting.", (file,))
+    problem = f"A node cannot start with {file}: {str(error).removesuffix('.')}."
+    return Finding(
+        "wrong-setting", problem, "See docs/configuration.md for a list of all settings.", (file,)
+    )
 
 
 def _misspelt(loaded: Loaded) -> Iterator[Finding]:
     for key, meant in loaded.unknown:
-        remedy = "Remove it." if meant is None else f"Write {meant}, if that was meant."
-        problem = f"There is no setting {key}: it is ignored."
+        remedy = (
+            "Remove the setting." if meant is None else f"If you meant {meant}, correct the name."
+        )
+        problem = f"The setting {key} is unknown and is ignored."
         yield Finding("unknown-setting", problem, remedy, (key,), is_note=True)
 
 
-async def _knock_at_own_port(settings: BrokerSettings, timeout_s: float) -> Visit | None:
-    """None if the node chooses its ports at the start."""
+async def _probe_own_port(settings: BrokerSettings, timeout_s: float) -> Probe | None:
+    """Try to connect to the node's first listener. Return None if its port is chosen at startup."""
     listeners = settings.broker_listeners() or settings.controller_listeners()
-    return await knock(_local(listeners[0]), timeout_s) if listeners[0].port else None
+    return await probe_port(_local(listeners[0]), timeout_s) if listeners[0].port else None
 
 
 def _local(listener: Listener) -> Address:
@@ -106,8 +118,10 @@ def _local(listener: Listener) -> Address:
 
 
 def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) -> str | None:
-    """A listener that takes such a client; that of the brokers first, whose advertised address
-    must hold on this machine too.
+    """Return the address of a listener whose security protocol matches the client's, or None.
+
+    The inter-broker listener is preferred, because its advertised address must also work from this
+    machine.
     """
     security = ClientConfig.of("localhost:1", client_options).security
     protocol = ("SASL_" if security.sasl else "") + ("SSL" if security.tls else "PLAINTEXT")
@@ -119,35 +133,38 @@ def _own_address(settings: BrokerSettings, client_options: Mapping[str, Any]) ->
 async def _examine_quorum(
     file: str, settings: BrokerSettings, host: Host, timeout_s: float
 ) -> Report:
-    """Visit the voters with the node's own certificate and login."""
-    scope = Scope("doctor", lambda name, error: None)  # a failed login shows in its visit
+    """Connect to the voters with the node's certificate and credentials, and report any
+    problems.
+    """
+    # An authentication failure is reported in the probe result.
+    scope = Scope("doctor", lambda name, error: None)
     try:
         builder = NodeSecurity(settings, WallClock(), scope).to_controllers
         protocol = security_protocols(settings)[settings.controller_listener_names[0]]
-        visitor = Visitor(
+        connector = Connector(
             lambda at: builder.open(*at, client_id=CLIENT_ID, timeout_s=timeout_s),
             protocol.endswith("SSL"),
             timeout_s,
         )
         voters = _configured_voters(settings)
-        visits = await visit_all(
-            voters, visitor, [id_ for id_ in voters.values() if id_ is not None]
+        probes = await probe_all(
+            voters, connector, [id_ for id_ in voters.values() if id_ is not None]
         )
         if not settings.controller_quorum_voters:
-            voters |= _named_voters(visits)
-            visits |= await visit_all(voters.keys() - visits.keys(), visitor)
+            voters |= _named_voters(probes)
+            probes |= await probe_all(voters.keys() - probes.keys(), connector)
     except SecurityConfigError as error:
         if host.process is None:
             return Report.of([_wrong_setting(file, error)])
         return Report(unseen=(f"the voters: {error}.",))
     finally:
         await scope.close()
-    seen = [Voter(id_, visits[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
+    seen = [Voter(id_, probes[at], _is_own(settings, at, id_)) for at, id_ in voters.items()]
     return Report.of(judge_quorum(settings, host, seen))
 
 
 def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:
-    """Whether this leads to the node's own controller once it runs."""
+    """Return whether a voter's address refers to the examined node's controller listener."""
     if OwnAddress(settings).is_meant(str(address)):
         return voter_id in (None, settings.node_id)
     ports = {each.port for each in settings.controller_listeners()}
@@ -155,18 +172,21 @@ def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) ->
 
 
 def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
-    """A node that stands alone has port 0 for its controller."""
+    """Return the configured controller addresses, each with its voter id if that is known.
+
+    Port 0, which a standalone node uses for its controller, is skipped.
+    """
     if voters := settings.controller_quorum_voters:
         return {Address(each.host, each.port): each.id for each in voters if each.port}
     servers = map(parse_host_and_port, settings.controller_quorum_bootstrap_servers)
     return {Address(*each): None for each in servers if each is not None}
 
 
-def _named_voters(visits: Mapping[Address, Visit]) -> dict[Address, int | None]:
-    """Those of a dynamic quorum, as far as a controller without a leader remembers them."""
+def _named_voters(probes: Mapping[Address, Probe]) -> dict[Address, int | None]:
+    """Return the voters of a dynamic quorum, as reported by the controllers that have no leader."""
     return {
         Address(node.host, node.port): node.node_id
-        for visit in visits.values()
-        if visit.is_controller and visit.leader_id < 0
-        for node in visit.nodes
+        for probe in probes.values()
+        if probe.is_controller and probe.leader_id < 0
+        for node in probe.nodes
     }

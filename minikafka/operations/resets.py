@@ -1,4 +1,4 @@
-"""Setting a group's offsets: first a plan with the old and the new ones, then the change."""
+"""Plans and applies a reset of a group's offsets."""
 
 from __future__ import annotations
 
@@ -21,29 +21,31 @@ Offsets = Mapping[TopicPartition, int]
 
 
 class ToTime(NamedTuple):
-    """To the first record from this time on (ms since 1970), or to EARLIEST or LATEST."""
+    """A reset to the first record at or after a time in epoch milliseconds, or to EARLIEST or
+    LATEST.
+    """
 
     timestamp_ms: int
 
 
 class ToOffset(NamedTuple):
-    """To the same offset in every partition."""
+    """A reset to the same offset in every partition."""
 
     offset: int
 
 
 class ShiftBy(NamedTuple):
-    """Forwards, or back if negative."""
+    """A reset that moves each offset forward by `distance`, or back if `distance` is negative."""
 
     distance: int
 
 
 class ToCurrent(NamedTuple):
-    """To what is stored; a partition without an offset goes to its end."""
+    """A reset that keeps the committed offsets. Partitions without one are reset to the log end."""
 
 
 class ToOffsets(NamedTuple):
-    """To offsets that were saved, or that another group has."""
+    """A reset to explicit offsets, such as those from a file or from another group."""
 
     offsets: Offsets
 
@@ -52,15 +54,15 @@ ResetTarget = ToTime | ToOffset | ShiftBy | ToCurrent | ToOffsets
 
 
 class OffsetChange(NamedTuple):
-    """`before` is None if the group has no offset there."""
+    """The planned offset change in one partition. `before` is None if no offset is committed."""
 
-    place: TopicPartition
+    topic_partition: TopicPartition
     before: int | None
     after: int
 
 
 class ResetPlan(NamedTuple):
-    """The offsets that a group would get."""
+    """The planned offset changes for one group."""
 
     group_id: str
     changes: list[OffsetChange]
@@ -71,78 +73,108 @@ async def plan_reset(
     survey: Survey,
     group_id: str,
     target: ResetTarget,
-    places: Iterable[TopicPartition] | None = None,
+    topic_partitions: Iterable[TopicPartition] | None = None,
     *,
     is_share_group: bool = False,
 ) -> ResetPlan:
-    """The new offsets, each within its log; a partition whose leader does not tell is a gap.
+    """Compute a group's new offsets, limited to the range of each log.
 
-    Without `places` it is about those of ToOffsets, else about all that the group has offsets of.
-    `is_share_group` says what a group becomes that is not there yet.
-    Raises OperationError, and ClientError if the group's coordinator does not answer.
+    By default, the plan covers the partitions of a `ToOffsets` target, or else all partitions in
+    which the group has offsets. A partition whose leader does not respond is omitted and recorded
+    in `survey.gaps`. `is_share_group` sets the type of a group that does not exist yet.
+
+    Raises OperationError if the reset is impossible, and ClientError if the group's coordinator
+    does not respond.
     """
-    group = await survey.answer(partial(find_group, survey.admin, group_id))
+    group = await survey.request(partial(find_group, survey.admin, group_id))
     stored: Offsets = {}
     if group is not None:
         if is_share_group and group.protocol_type != SHARE:
-            raise OperationError(f"{group_id} is no share group")
+            raise OperationError(f"{group_id} is not a share group")
         is_share_group = group.protocol_type == SHARE
-        stored = await survey.answer(partial(stored_offsets, survey.admin, group))
+        stored = await survey.request(partial(stored_offsets, survey.admin, group))
     if isinstance(target, ToOffsets):
-        wanted = [p for p in (target.offsets if places is None else places) if p in target.offsets]
+        wanted = [
+            p
+            for p in (target.offsets if topic_partitions is None else topic_partitions)
+            if p in target.offsets
+        ]
         if not wanted:
-            raise OperationError("there are no offsets to take")
+            raise OperationError("the source has no offsets for the selected partitions")
     else:
-        wanted = await _still_there(survey, sorted(stored)) if places is None else list(places)
+        wanted = (
+            await _in_existing_topics(survey, sorted(stored))
+            if topic_partitions is None
+            else list(topic_partitions)
+        )
         if not wanted:
-            raise NoOffsetsError(f"{group_id} has no offsets: name topics")
+            raise NoOffsetsError(
+                f"the group {group_id} has no committed offsets; specify the topics to reset"
+            )
     if isinstance(target, ToTime):
         new = await first_offsets_from(survey, wanted, target.timestamp_ms)
     else:
-        new = await _within_logs(survey, {p: _aim(target, p, stored.get(p)) for p in wanted})
+        new = await _within_logs(
+            survey, {p: _requested_offset(target, p, stored.get(p)) for p in wanted}
+        )
     changes = [OffsetChange(p, stored.get(p), new[p]) for p in wanted if p in new]
     return ResetPlan(group_id, changes, is_share_group)
 
 
 async def apply_reset(admin: Admin, plan: ResetPlan) -> None:
-    """Store the offsets; a group that is not there is made. OperationError, ClientError."""
+    """Commit the planned offsets, creating the group if necessary.
+
+    Raises OperationError if the group has members.
+    """
     group = await find_group(admin, plan.group_id)
     if group is not None and group.members:
-        raise OperationError(f"{plan.group_id} has members: offsets can be set when they have left")
+        raise OperationError(
+            f"the group {plan.group_id} has members; stop them before you reset its offsets"
+        )
     alter = admin.alter_share_group_offsets if plan.is_share_group else admin.alter_group_offsets
     if plan.changes:
-        await alter(plan.group_id, {change.place: change.after for change in plan.changes})
+        await alter(
+            plan.group_id, {change.topic_partition: change.after for change in plan.changes}
+        )
 
 
-async def _still_there(survey: Survey, places: list[TopicPartition]) -> list[TopicPartition]:
-    topics = await describe_topics(survey, {place.topic for place in places}, if_exists=True)
-    return [place for place in places if place.topic in topics]
+async def _in_existing_topics(
+    survey: Survey, topic_partitions: list[TopicPartition]
+) -> list[TopicPartition]:
+    topics = await describe_topics(
+        survey, {topic_partition.topic for topic_partition in topic_partitions}, if_exists=True
+    )
+    return [
+        topic_partition for topic_partition in topic_partitions if topic_partition.topic in topics
+    ]
 
 
-def _aim(
-    target: ToOffset | ShiftBy | ToCurrent | ToOffsets, place: TopicPartition, stored: int | None
+def _requested_offset(
+    target: ToOffset | ShiftBy | ToCurrent | ToOffsets,
+    topic_partition: TopicPartition,
+    stored: int | None,
 ) -> int | None:
-    """None stands for the end of the log."""
+    """Return the requested offset for a partition, or None for the end of the log."""
     if isinstance(target, ToOffset):
         return target.offset
     if isinstance(target, ToOffsets):
-        return target.offsets[place]
+        return target.offsets[topic_partition]
     if isinstance(target, ToCurrent):
         return stored
     if stored is None:
-        raise OperationError(f"{partition_name(place)}: no stored offset to shift")
+        raise OperationError(f"{partition_name(topic_partition)} has no committed offset to shift")
     return stored + target.distance
 
 
 async def _within_logs(
-    survey: Survey, aims: Mapping[TopicPartition, int | None]
+    survey: Survey, requested: Mapping[TopicPartition, int | None]
 ) -> dict[TopicPartition, int]:
-    starts = await offsets_at(survey, aims, EARLIEST)
+    starts = await offsets_at(survey, requested, EARLIEST)
     ends = await offsets_at(survey, starts, LATEST)
     found = {}
-    for place, end in ends.items():
-        aim = aims[place]
-        found[place] = (
-            end.offset if aim is None else min(max(aim, starts[place].offset), end.offset)
+    for topic_partition, end in ends.items():
+        aim = requested[topic_partition]
+        found[topic_partition] = (
+            end.offset if aim is None else min(max(aim, starts[topic_partition].offset), end.offset)
         )
     return found

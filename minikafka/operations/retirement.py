@@ -1,4 +1,4 @@
-"""Taking a broker out of its cluster for good: first its replicas, then its registration."""
+"""Decommissions a broker by moving its replicas away and then unregistering it."""
 
 from __future__ import annotations
 
@@ -13,44 +13,57 @@ from minikafka_client import TopicPartition
 def plan_retirement(
     survey: Survey, now: Replicas, broker_id: int, *, allow_fewer_replicas: bool = False
 ) -> list[Move]:
-    """The moves that leave a broker without replicas; other replicas stay where they are.
+    """Return the reassignments that move all replicas off a broker and leave other replicas in
+    place.
 
-    A partition that cannot be copied, such as one whose only replica is on this broker while it is
-    down, is a gap. Raises OperationError.
+    A partition that cannot be copied, for example because its only replica is on a stopped broker,
+    is recorded in `survey.gaps`. Raises OperationError if too few brokers would remain.
     """
     staying = [broker.node_id for broker in now.brokers if broker.node_id != broker_id]
-    held = [place for place in now.states if broker_id in now.settled(place)]
+    held = [
+        topic_partition
+        for topic_partition in now.states
+        if broker_id in now.settled(topic_partition)
+    ]
     if len(staying) == len(now.brokers) and not held:
         there = ", ".join(map(str, staying))
-        raise OperationError(f"there is no broker {broker_id}; there are {there}")
+        raise OperationError(f"there is no broker {broker_id}; the brokers are {there}")
     if not staying:
-        raise OperationError(f"broker {broker_id} is the only one")
-    factors = {place: len(now.settled(place)) for place in held}
-    for place, factor in factors.items():
+        raise OperationError(f"broker {broker_id} cannot be retired, because it is the only broker")
+    factors = {topic_partition: len(now.settled(topic_partition)) for topic_partition in held}
+    for topic_partition, factor in factors.items():
         if factor > len(staying) and not allow_fewer_replicas:
             raise OperationError(
-                f"{partition_name(place)} has {factor} replicas, and {len(staying)} brokers would "
-                "be left: add a broker, or give --allow-fewer-replicas"
+                f"{partition_name(topic_partition)} has {factor} replicas, but only "
+                f"{len(staying)} brokers "
+                "would remain; add a broker, or use --allow-fewer-replicas"
             )
-    factors = {place: min(factor, len(staying)) for place, factor in factors.items()}
+    factors = {
+        topic_partition: min(factor, len(staying)) for topic_partition, factor in factors.items()
+    }
     return plan_moves(survey, now, factors, staying, balance=False)
 
 
 async def finish_retirement(survey: Survey, broker_id: int) -> bool:
-    """Unregister the broker if it is stopped; False while it runs, for it would register again.
+    """Unregister a stopped broker and return True.
 
-    OperationError while it holds a replica, also of a topic that was made meanwhile.
+    Return False if the broker is still running, because it would register again. Raises
+    OperationError if the broker still holds a replica, for example of a newly created topic.
     """
     held: list[TopicPartition] = []
 
     async def is_empty() -> bool:
         states = partition_states(await describe_topics(survey))
-        held[:] = [place for place, state in states if broker_id in state.replicas]
+        held[:] = [
+            topic_partition for topic_partition, state in states if broker_id in state.replicas
+        ]
         return not held
 
     if not await survey.until(is_empty):
         names = ", ".join(map(partition_name, held[:5])) + (", …" if len(held) > 5 else "")
-        raise OperationError(f"broker {broker_id} stays: it still holds {names}")
+        raise OperationError(
+            f"broker {broker_id} cannot be unregistered, because it still holds replicas of {names}"
+        )
     for broker in await list_brokers(survey):
         if broker.node_id == broker_id:
             if not broker.is_fenced:

@@ -1,4 +1,6 @@
-"""One look at a cluster of which parts may be down: what answers is kept, the rest is named."""
+"""Queries a cluster that may be partly down, keeping the available results and recording
+failures.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +19,21 @@ T = TypeVar("T")
 
 DEFAULT_TIMEOUT_S: Final = 5.0
 CONTROLLER: Final = -1
-"""In the place of a broker's id, for a question that brokers hand on to the controller."""
-_PATIENCE_S: Final = 60.0
-"""The default of `default.api.timeout.ms`."""
-_AGAIN_S: Final = 0.05
-_AT_ONCE: Final = 32
-"""Questions in flight: enough to hide the round trips, too few to hold up a broker's clients."""
+"""A pseudo broker id for requests that brokers forward to the controller."""
+_SLOW_CLUSTER_TIMEOUT_S: Final = 60.0
+"""The request timeout while all brokers respond. It is the default of `default.api.timeout.ms`."""
+_POLL_INTERVAL_S: Final = 0.05
+_MAX_CONCURRENT: Final = 32
+"""The maximum number of concurrent requests. It is high enough to hide network latency and low
+enough not to delay other clients.
+"""
 
 
 class Gap(NamedTuple):
-    """Something that could not be had, such as `broker 3`, `orders-2` or `group billing`.
+    """A piece of data that could not be fetched, such as `broker 3`, `orders-2` or `group billing`.
 
-    `error` is what the client raised, None if it was not asked because no answer could come.
+    `error` is the client's exception, or None if no request was sent because it could not have
+    succeeded.
     """
 
     subject: str
@@ -40,113 +45,130 @@ class Gap(NamedTuple):
 
 
 class Survey:
-    """Owns the gaps of one look, and which brokers have not answered in it.
+    """Runs the requests of one cluster inspection and records the data that could not be fetched.
 
-    Each question has `timeout_s`. With a `roll_call` that holds only while a broker is absent: a
-    cluster that is merely slow has a minute. A broker that lets its time pass is not asked again,
-    so that it costs that time once, however many questions follow.
+    Each request times out after `timeout_s`. With a liveness check, that limit applies only while a
+    broker is unavailable, and a cluster that is merely slow gets one minute. A broker that has
+    timed out is not queried again, so it delays the inspection only once.
     """
 
     def __init__(
-        self, admin: Admin, timeout_s: float = DEFAULT_TIMEOUT_S, roll_call: RollCall | None = None
+        self, admin: Admin, timeout_s: float = DEFAULT_TIMEOUT_S, liveness: RollCall | None = None
     ) -> None:
         self.admin = admin
         self.timeout_s = timeout_s
-        self.timeout_ms = 1000 * (timeout_s if roll_call is None else _PATIENCE_S)
-        """For calls of the SDK; `answer` may end one sooner."""
-        self._roll_call = roll_call
+        self.timeout_ms = 1000 * (timeout_s if liveness is None else _SLOW_CLUSTER_TIMEOUT_S)
+        """The timeout to pass to SDK calls. The `request` method may cancel a call sooner."""
+        self._liveness = liveness
         self.silent_brokers: set[int] = set()
         self._gaps: dict[str, Gap] = {}
 
     @property
     def gaps(self) -> list[Gap]:
-        """What is missing so far: each subject once, with its first reason."""
+        """The data that could not be fetched so far, with the first failure reason for each
+        subject.
+        """
         return list(self._gaps.values())
 
-    def aside(self) -> Survey:
-        """A survey with gaps of its own, for what the whole can do without."""
-        other = Survey(self.admin, self.timeout_s, self._roll_call)
+    def for_optional_data(self) -> Survey:
+        """Return a survey for optional data, whose failures are not recorded in this survey."""
+        other = Survey(self.admin, self.timeout_s, self._liveness)
         other.silent_brokers = set(self.silent_brokers)
         return other
 
-    def miss(self, subject: str, why: str | ClientError) -> None:
-        """Note a gap."""
+    def record_gap(self, subject: str, why: str | ClientError) -> None:
+        """Record that the data about `subject` could not be fetched, and why."""
         if isinstance(why, str):
             gap = Gap(subject, why)
         else:
             gap = Gap(subject, str(why).removeprefix(f"{subject}: "), why)
         self._gaps.setdefault(subject, gap)
 
-    def note_silence(self, broker_id: int, error: ClientError) -> None:
-        """Ask this broker no more if the error says that it has not answered at all."""
+    def mark_if_unresponsive(self, broker_id: int, error: ClientError) -> None:
+        """Stop querying a broker if the error shows that the broker did not respond at all."""
         if isinstance(error, Timeout) and not isinstance(error.__cause__, BrokerError):
             self.silent_brokers.add(broker_id)
 
     async def until(self, is_seen: Callable[[], Awaitable[bool]]) -> bool:
-        """Ask again until the answer is yes, or for the timeout: brokers hear of changes late."""
+        """Poll a condition until it is true or the timeout expires, and return whether it became
+        true.
+
+        Use this after a change, because brokers learn about changes with a delay.
+        """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self.timeout_s
         while not await is_seen():
             if loop.time() >= deadline:
                 return False
-            await asyncio.sleep(_AGAIN_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
         return True
 
-    async def is_in_vain(self, waited_s: float) -> bool:
-        """Whether it is time to give up on something that any broker may be holding up."""
+    async def should_give_up(self, waited_s: float) -> bool:
+        """Return whether to stop waiting, after `waited_s` seconds, for data that may depend on any
+        broker.
+        """
         if waited_s < self.timeout_s:
             return False
         return 1000 * waited_s >= self.timeout_ms or await self._absence(None) is not None
 
-    async def answer(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
-        """What `call(timeout_ms)` returns; `of` is who must answer, if that is known.
+    async def request(self, call: Callable[[float], Awaitable[T]], of: int | None = None) -> T:
+        """Return the result of `call(timeout_ms)`. `of` is the id of the broker that must respond,
+        if known.
 
-        Raises ClientError; Timeout also when the roll call shows that no answer will come.
+        Raises ClientError if the call fails. Raises Timeout early if a required broker is found to
+        be unavailable.
         """
-        if self._roll_call is None:
+        if self._liveness is None:
             return await call(self.timeout_ms)
 
         async def ask() -> T:
             return await call(self.timeout_ms)
 
-        scope = Scope("survey", lambda name, error: None)  # `result` raises it
+        # `Task.result()` below raises any exception.
+        scope = Scope("survey", lambda name, error: None)
         try:
             asking: asyncio.Task[T] = scope.spawn(ask(), "question")
-            watching = scope.spawn(self._until_absent(of, self._roll_call.timeout_s), "roll call")
+            watching = scope.spawn(
+                self._until_absent(of, self._liveness.timeout_s), "liveness check"
+            )
             await asyncio.wait((asking, watching), return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():
-                raise Timeout(f"no answer in time: {watching.result()}")
+                raise Timeout(f"no response in time: {watching.result()}")
             return asking.result()
         finally:
             await scope.close()
 
-    async def _until_absent(self, of: int | None, roll_call_s: float) -> str:
-        await asyncio.sleep(self.timeout_s - roll_call_s)
+    async def _until_absent(self, of: int | None, interval_s: float) -> str:
+        await asyncio.sleep(self.timeout_s - interval_s)
         while True:
-            absence, _ = await asyncio.gather(self._absence(of), asyncio.sleep(roll_call_s))
+            absence, _ = await asyncio.gather(self._absence(of), asyncio.sleep(interval_s))
             if absence is not None:
                 return absence
 
     async def _absence(self, of: int | None) -> str | None:
-        """Who is missing for an answer, while others give theirs."""
-        absent = None if self._roll_call is None else await self._roll_call.absent()
+        """Describe the unavailable broker or controller that prevents a response, or return
+        None.
+        """
+        absent = None if self._liveness is None else await self._liveness.absent()
         if absent is None:
             return None
         if of == CONTROLLER:
-            return "the controller is silent"
-        for broker_ids, state in ((absent.silent, "silent"), (absent.fenced, "down")):
+            return "the controller is not responding"
+        for broker_ids, state in ((absent.silent, "not responding"), (absent.fenced, "down")):
             if missing := [each for each in sorted(broker_ids) if of in (None, each)]:
                 return f"broker {missing[0]} is {state}"
         return None
 
-    async def ask(
+    async def try_request(
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
-        """As `answer`, but None and a gap in the place of ClientError."""
+        """Return the result of `call(timeout_ms)`. If it raises ClientError, record a gap and
+        return None.
+        """
         try:
-            return await self.answer(call, of)
+            return await self.request(call, of)
         except ClientError as error:
-            self.miss(subject, error)
+            self.record_gap(subject, error)
             return None
 
     async def each(
@@ -156,10 +178,11 @@ class Survey:
         call: Callable[[K, float], Awaitable[T]],
         broker_of: Callable[[K], int | None] = lambda _: None,
     ) -> dict[K, T]:
-        """What `call(item, timeout_ms)` returns, in the order of the items; the others are gaps.
+        """Call `call(item, timeout_ms)` for each item and return the successful results in order.
 
-        Several are asked at once, and one fewer after each timeout: when thousands of them wait
-        for the same dead broker, the whole still ends in the time of a few.
+        Failures are recorded in `gaps`. The calls run concurrently, and each timeout reduces the
+        concurrency by one. Thousands of calls to the same dead broker therefore take only as long
+        as a few.
         """
         wanted = list(dict.fromkeys(items))
         waiting = deque(wanted)
@@ -169,27 +192,30 @@ class Survey:
             while waiting:
                 item = waiting.popleft()
                 try:
-                    found[item] = await self.answer(partial(call, item), broker_of(item))
+                    found[item] = await self.request(partial(call, item), broker_of(item))
                 except ClientError as error:
-                    self.miss(subject_of(item), error)
+                    self.record_gap(subject_of(item), error)
                     if (broker_id := broker_of(item)) is not None:
-                        self.note_silence(broker_id, error)
+                        self.mark_if_unresponsive(broker_id, error)
                     if isinstance(error, Timeout):
                         return
 
-        await asyncio.gather(*(work() for _ in wanted[:_AT_ONCE]))
+        await asyncio.gather(*(work() for _ in wanted[:_MAX_CONCURRENT]))
         for item in waiting:
-            self.miss(subject_of(item), "not asked, after too many others had no answer")
+            self.record_gap(subject_of(item), "skipped because too many other requests timed out")
         return {item: found[item] for item in wanted if item in found}
 
     async def each_broker(
         self, broker_ids: Iterable[int], call: Callable[[int, float], Awaitable[T]]
     ) -> dict[int, T]:
-        """As `each`, for questions that one broker alone can answer."""
+        """Call `call(broker_id, timeout_ms)` for each broker that has not timed out before.
+
+        Return the successful results by broker id, and record failures in `gaps`.
+        """
         asked = []
         for broker_id in broker_ids:
             if broker_id in self.silent_brokers:
-                self.miss(f"broker {broker_id}", "does not answer")
+                self.record_gap(f"broker {broker_id}", "is not responding")
             else:
                 asked.append(broker_id)
         return await self.each(asked, "broker {}".format, call, lambda broker_id: broker_id)

@@ -1,6 +1,7 @@
-"""The throttle of a reassignment (KIP-73): a rate on brokers, and on topics whom it applies to.
+"""Sets and removes the replication throttles of partition reassignments (KIP-73).
 
-A throttle that is left behind slows down a follower that must catch up months later.
+A throttle consists of a rate on each broker and a list of throttled replicas on each topic. A
+forgotten throttle can slow down a follower that needs to catch up months later.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ _RATES: Final = ("leader.replication.throttled.rate", "follower.replication.thro
 _ALL: Final = "*"
 
 _Lists = dict[str, set[str]]
-"""A topic's `partition:broker` pairs, by the two configs."""
+"""Maps each of a topic's two throttled-replicas configs to its `partition:broker` pairs."""
 
 
 async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
-    """Limit what each broker sends and fetches for these moves. Raises ClientError."""
+    """Limit the rate at which each broker sends and fetches data for the given reassignments."""
     admin = survey.admin
     for topic, lists in _throttled(moves).items():
         present = await _read(survey, topic, survey.timeout_ms)
@@ -44,24 +45,32 @@ async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int
 
 async def remove_throttles(
     survey: Survey,
-    places: Collection[TopicPartition] | None = None,
+    topic_partitions: Collection[TopicPartition] | None = None,
     throttled: Collection[Move] = (),
 ) -> list[str]:
-    """Free these partitions (None: all) unless they move, and with the last of all the brokers.
+    """Remove the throttles of the given partitions, or of all partitions, unless they are still
+    moving.
 
-    `throttled` are moves whose throttle is so new that not every broker may know of it. A topic
-    that is throttled as a whole (`*`) is so by its owner's will, and stays. Returns a sentence for
-    each rate that outlasts its moves. Raises ClientError.
+    When no throttled replica remains, also remove the brokers' rates. `throttled` lists
+    reassignments whose throttles are so recent that some brokers may not report them yet. A topic
+    that is throttled with `*` was configured deliberately and stays unchanged. Return a message for
+    each rate that could not be removed.
     """
-    topics = await _read_all(survey, None if places is None else {p.topic for p in places})
+    topics = await _read_all(
+        survey, None if topic_partitions is None else {p.topic for p in topic_partitions}
+    )
     for topic, lists in _throttled(throttled).items():
         for key, pairs in topics.get(topic, {}).items():
             pairs |= set() if _ALL in pairs else lists[key]
     moving = await list_moves(survey)
 
     def stays(topic: str, pair: str) -> bool:
-        place = _place(topic, pair)
-        return place is None or place in moving or (places is not None and place not in places)
+        topic_partition = _partition_of(topic, pair)
+        return (
+            topic_partition is None
+            or topic_partition in moving
+            or (topic_partitions is not None and topic_partition not in topic_partitions)
+        )
 
     kept = {
         topic: {key: {p for p in pairs if stays(topic, p)} for key, pairs in lists.items()}
@@ -75,18 +84,29 @@ async def remove_throttles(
 
     await survey.each(freed, "the throttle of {}".format, free)
     was_throttled = bool(freed or throttled)
-    if places is not None:
+    if topic_partitions is not None:
         if not was_throttled:
             return []
         kept = await _read_all(survey, None) | kept
     if left := sorted(topic for topic, lists in kept.items() if any(lists.values())):
-        is_told = was_throttled and not moving
-        return [f"The brokers keep their rate: {left[0]} is still throttled."] if is_told else []
+        is_reported = was_throttled and not moving
+        return (
+            [
+                f"The brokers' throttle rates were not removed, because the topic {left[0]} is "
+                "still throttled."
+            ]
+            if is_reported
+            else []
+        )
     return await _remove_rates(survey, are_set=was_throttled)
 
 
 async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
-    """Unless they `are_set`, each broker is asked: a topic may have been deleted while it moved."""
+    """Remove the throttle rates from all live brokers, and return a note for each fenced broker.
+
+    If `are_set` is false, first check each broker for a rate. A rate can be left over when a topic
+    was deleted during its reassignment.
+    """
     admin = survey.admin
 
     async def free(broker_id: int, timeout_ms: float) -> None:
@@ -100,30 +120,43 @@ async def _remove_rates(survey: Survey, *, are_set: bool) -> list[str]:
     brokers = await list_brokers(survey)
     await survey.each_broker([each.node_id for each in brokers if not each.is_fenced], free)
     return [
-        f"Broker {each.node_id} is down: if it has a rate, remove the throttles again later."
+        f"Broker {each.node_id} is down, so its throttle rate could not be removed. Run "
+        "`minikafka partitions moves --wait` after the broker has restarted."
         for each in brokers
         if each.is_fenced and are_set
     ]
 
 
 def throttled_partitions(topic: str, configs: Mapping[str, str]) -> set[TopicPartition]:
-    """Those that a topic's configs name one by one."""
+    """Return the partitions that a topic's throttled-replicas configs list explicitly."""
     pairs = (pair for key in THROTTLE_KEYS for pair in _pairs(configs.get(key)))
-    return {place for pair in pairs if (place := _place(topic, pair)) is not None}
+    return {
+        topic_partition
+        for pair in pairs
+        if (topic_partition := _partition_of(topic, pair)) is not None
+    }
 
 
 def _throttled(moves: Iterable[Move]) -> dict[str, _Lists]:
-    """Any replica that is there may become the leader; only the new ones are held back."""
+    """Return the replicas to throttle, by topic.
+
+    All existing replicas are throttled as leaders, because any of them may become the leader. Only
+    new replicas are throttled as followers.
+    """
     topics: dict[str, _Lists] = {}
     for move in moves:
-        lists = topics.setdefault(move.place.topic, {_LEADERS: set(), _FOLLOWERS: set()})
-        lists[_LEADERS].update(f"{move.place.partition}:{broker}" for broker in move.before)
-        lists[_FOLLOWERS].update(f"{move.place.partition}:{broker}" for broker in move.adding)
+        lists = topics.setdefault(move.topic_partition.topic, {_LEADERS: set(), _FOLLOWERS: set()})
+        lists[_LEADERS].update(
+            f"{move.topic_partition.partition}:{broker}" for broker in move.before
+        )
+        lists[_FOLLOWERS].update(
+            f"{move.topic_partition.partition}:{broker}" for broker in move.adding
+        )
     return topics
 
 
-def _place(topic: str, pair: str) -> TopicPartition | None:
-    """None for `*`."""
+def _partition_of(topic: str, pair: str) -> TopicPartition | None:
+    """Return the partition of a `partition:broker` pair, or None for `*`."""
     partition = pair.partition(":")[0]
     return TopicPartition(topic, int(partition)) if partition.isdecimal() else None
 

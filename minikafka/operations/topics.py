@@ -1,4 +1,4 @@
-"""Topics, and the offsets of those of their partitions whose leaders answer."""
+"""Describes topics and fetches partition offsets, tolerating unavailable leaders."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ Topics = Mapping[str, TopicDescription]
 async def describe_topics(
     survey: Survey, names: Iterable[str] | None = None, *, if_exists: bool = False
 ) -> dict[str, TopicDescription]:
-    """These topics, or all with the internal ones. ClientError if no broker answers.
+    """Describe the named topics, or all topics including the internal ones.
 
-    A topic that cannot be described is a gap; with `if_exists` not one that is not there.
+    A topic that cannot be described is recorded in `survey.gaps`, unless it does not exist and
+    `if_exists` is true. Raises ClientError if no broker responds.
     """
     found = {}
     described = await survey.admin.describe_topics(names, timeout_ms=survey.timeout_ms)
@@ -34,91 +35,108 @@ async def describe_topics(
         if not isinstance(topic, BrokerError):
             found[name] = topic
         elif not (if_exists and topic.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-            survey.miss(name, topic)
+            survey.record_gap(name, topic)
     return found
 
 
 def partitions_of(topics: Topics) -> list[TopicPartition]:
-    """Every partition of these topics."""
-    return [place for place, _ in partition_states(topics)]
+    return [topic_partition for topic_partition, _ in partition_states(topics)]
 
 
 def partition_states(topics: Topics) -> Iterator[tuple[TopicPartition, PartitionInfo]]:
-    """Every partition of these topics, with its leader and replicas."""
+    """Yield every partition of the topics together with its leader and replicas."""
     for name, topic in topics.items():
         for number, state in topic.partitions.items():
             yield TopicPartition(name, number), state
 
 
-def partition_name(place: TopicPartition) -> str:
-    """`orders-2`."""
-    return f"{place.topic}-{place.partition}"
+def partition_name(topic_partition: TopicPartition) -> str:
+    """Format a partition as `topic-number`, such as `orders-2`."""
+    return f"{topic_partition.topic}-{topic_partition.partition}"
 
 
-async def leaders_of(survey: Survey, places: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-    """The leaders that are worth asking; every other partition is a gap."""
-    wanted = list(places)
-    topics = await describe_topics(survey, {place.topic for place in wanted})
+async def leaders_of(
+    survey: Survey, topic_partitions: Iterable[TopicPartition]
+) -> dict[TopicPartition, int]:
+    """Return each partition's leader.
+
+    Partitions without a responsive leader go to `survey.gaps`.
+    """
+    wanted = list(topic_partitions)
+    topics = await describe_topics(survey, {topic_partition.topic for topic_partition in wanted})
     leaders = {}
-    for place in wanted:
-        if place.topic not in topics:
+    for topic_partition in wanted:
+        if topic_partition.topic not in topics:
             continue
-        state = topics[place.topic].partitions.get(place.partition)
+        state = topics[topic_partition.topic].partitions.get(topic_partition.partition)
         if state is None:
-            survey.miss(partition_name(place), "no such partition")
+            survey.record_gap(partition_name(topic_partition), "no such partition")
         elif state.leader < 0:
-            survey.miss(partition_name(place), "no leader")
+            survey.record_gap(partition_name(topic_partition), "no leader")
         elif state.leader in survey.silent_brokers:
-            survey.miss(partition_name(place), f"its leader {state.leader} does not answer")
+            survey.record_gap(
+                partition_name(topic_partition),
+                f"its leader, broker {state.leader}, is not responding",
+            )
         else:
-            leaders[place] = state.leader
+            leaders[topic_partition] = state.leader
     return leaders
 
 
 async def offsets_at(
     survey: Survey,
-    places: Iterable[TopicPartition],
+    topic_partitions: Iterable[TopicPartition],
     timestamp_ms: int,
     *,
     read_committed: bool = False,
 ) -> dict[TopicPartition, FoundOffset]:
-    """The offsets for a time, or for EARLIEST, LATEST or MAX_TIMESTAMP, as far as they are told."""
+    """Return each partition's offset for a timestamp, or for EARLIEST, LATEST or MAX_TIMESTAMP.
+
+    Partitions whose leaders do not respond are omitted and recorded in `survey.gaps`.
+    """
     try:
-        leaders = await leaders_of(survey, places)
+        leaders = await leaders_of(survey, topic_partitions)
     except ClientError as error:
-        survey.miss("offsets", error)
+        survey.record_gap("offsets", error)
         return {}
     shares: dict[int, dict[TopicPartition, int]] = {}
-    for place, leader in leaders.items():
-        shares.setdefault(leader, {})[place] = timestamp_ms
+    for topic_partition, leader in leaders.items():
+        shares.setdefault(leader, {})[topic_partition] = timestamp_ms
     answers: dict[TopicPartition, FoundOffset | ClientError] = {}
 
     async def ask(leader: int) -> None:
         call = partial(survey.admin.try_list_offsets, shares[leader], read_committed=read_committed)
         try:
-            answers.update(await survey.answer(lambda ms: call(timeout_ms=ms), leader))
+            answers.update(await survey.request(lambda ms: call(timeout_ms=ms), leader))
         except ClientError as error:
             answers.update(dict.fromkeys(shares[leader], error))
 
     await asyncio.gather(*map(ask, shares))
     found = {}
-    for place in leaders:
-        if isinstance(answer := answers[place], ClientError):
-            survey.miss(partition_name(place), answer)
-            survey.note_silence(leaders[place], answer)
+    for topic_partition in leaders:
+        if isinstance(answer := answers[topic_partition], ClientError):
+            survey.record_gap(partition_name(topic_partition), answer)
+            survey.mark_if_unresponsive(leaders[topic_partition], answer)
         else:
-            found[place] = answer
+            found[topic_partition] = answer
     return found
 
 
 async def first_offsets_from(
-    survey: Survey, places: Iterable[TopicPartition], timestamp_ms: int
+    survey: Survey, topic_partitions: Iterable[TopicPartition], timestamp_ms: int
 ) -> dict[TopicPartition, int]:
-    """As `offsets_at`, but with the end of the log where no record is as late as that."""
-    found = await offsets_at(survey, places, timestamp_ms)
-    if too_late := [place for place, each in found.items() if each.offset < 0]:
-        # The end first, then the time again: a record that arrives in between is not passed over.
+    """Return each partition's first offset at or after a timestamp, or its end offset if there is
+    none.
+    """
+    found = await offsets_at(survey, topic_partitions, timestamp_ms)
+    if too_late := [topic_partition for topic_partition, each in found.items() if each.offset < 0]:
+        # Fetch the end offset and then repeat the timestamp lookup, so that a record that arrives
+        # in between is not skipped.
         found |= await offsets_at(survey, too_late, LATEST)
         again = await offsets_at(survey, too_late, timestamp_ms)
-        found |= {place: each for place, each in again.items() if each.offset >= 0}
-    return {place: each.offset for place, each in found.items() if each.offset >= 0}
+        found |= {
+            topic_partition: each for topic_partition, each in again.items() if each.offset >= 0
+        }
+    return {
+        topic_partition: each.offset for topic_partition, each in found.items() if each.offset >= 0
+    }

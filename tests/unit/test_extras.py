@@ -1,7 +1,8 @@
-"""Install lines, in errors and in the documentation, work although no index has minikafka."""
+"""Tests that the install instructions in errors and docs work although minikafka is on no index."""
 
 import re
 import shlex
+import sys
 import tomllib
 from pathlib import Path
 
@@ -22,14 +23,45 @@ def declared(extra: str) -> list[str]:
 
 
 @pytest.mark.parametrize("extra", REQUIREMENTS)
-def test_the_hint_installs_what_the_extra_does(extra):
+def test_hint_installs_the_requirements_of_the_extra(extra):
     name, _, command = install_hint(extra).partition(": ")
     assert name == f"the extra minikafka[{extra}]"
     assert shlex.split(command) == ["pip", "install", *declared(extra)]
 
 
-def test_nothing_asks_an_index_for_minikafka():
+def test_no_instruction_installs_minikafka_from_an_index():
     by_name = re.compile(r"(pip install|pipx install|uv add) (-\S+ )*['\"]?minikafka(?!\S* @ )")
     patterns = ("*.md", "docs/**/*.md", "minikafka/**/*.py", "clients/**/*.py")
     files = [path for pattern in patterns for path in ROOT.glob(pattern)]
     assert [path for path in files if by_name.search(path.read_text())] == []
+
+
+WITH = '--with "cramjam>=2.9" --with "lz4>=4.3"'
+
+
+@pytest.mark.parametrize(
+    ("prefix", "marker", "instruction"),
+    [
+        ("project/.venv", "pyvenv.cfg", 'pip install "cramjam>=2.9" "lz4>=4.3"'),
+        (
+            "pipx/venvs/minikafka",
+            "pipx_metadata.json",
+            'pipx inject minikafka "cramjam>=2.9" "lz4>=4.3"',
+        ),
+        ("pipx/venvs/my-app", "pipx_metadata.json", 'pipx inject my-app "cramjam>=2.9" "lz4>=4.3"'),
+        ("pipx/.cache/793c0b", "pipx_metadata.json", f"repeat your `pipx run` command with {WITH}"),
+        (
+            "uv/tools/minikafka",
+            "uv-receipt.toml",
+            f"repeat your `uv tool install` command with {WITH}",
+        ),
+        ("uv/archive-v0/d7LH2H", "pyvenv.cfg", f"repeat your `uvx` command with {WITH}"),
+    ],
+)
+def test_hint_matches_the_installer(tmp_path, monkeypatch, prefix, marker, instruction):
+    environment = tmp_path / prefix
+    environment.mkdir(parents=True)
+    (environment / marker).touch()
+    monkeypatch.setattr(sys, "prefix", str(environment))
+
+    assert install_hint("compression") == f"the extra minikafka[compression]: {instruction}"

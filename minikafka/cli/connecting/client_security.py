@@ -1,4 +1,4 @@
-"""The TLS and SASL settings of Java's clients and librdkafka, as the SDK's arguments."""
+"""Converts the TLS and SASL settings of the Java client and librdkafka into SDK arguments."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -6,6 +6,7 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from minikafka.cli.exits import UsageError
+from minikafka.wording import with_setting_names
 from minikafka_client import ConfigError, TokenProvider
 from minikafka_client.options.translation import translate
 from minikafka_client.security.settings import SecurityOptions
@@ -16,12 +17,12 @@ _JAVA_LOGIN: Final = ("sasl.jaas.config", "sasl.login.callback.handler.class")
 
 
 def is_security_key(key: str) -> bool:
-    """Whether `security_arguments` is in charge of the key."""
+    """Return whether a client setting configures TLS or SASL."""
     return key.startswith(("security.", "ssl.", "sasl."))
 
 
 def security_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
-    """The SDK's arguments for these settings. Raises UsageError."""
+    """Convert TLS and SASL settings to SDK arguments. Raises UsageError for invalid settings."""
     ours = dict(settings)
     arguments: dict[str, Any] = {}
     if _TOKEN_URL in ours:
@@ -30,15 +31,18 @@ def security_arguments(settings: Mapping[str, str]) -> dict[str, Any]:
     try:
         return arguments | translate("command", SECURITY_ARGUMENTS, ours)
     except ConfigError as error:
-        raise UsageError(str(error)) from None
+        raise UsageError(with_setting_names(str(error))) from None
 
 
 def _token_file(url: str) -> TokenProvider:
     if not url.startswith("file:"):
-        raise UsageError(f"{_TOKEN_URL}: write the token to a file and name it as file:///PATH")
+        raise UsageError(
+            f"{_TOKEN_URL} must be a file:///PATH URL; write the token to a file first"
+        )
     path = Path(unquote(urlsplit(url).path))
 
     async def read() -> str:
-        return path.read_text()  # noqa: ASYNC240 -- a small local file, once per connection
+        # The file is small and local, and is read once per connection.
+        return path.read_text()  # noqa: ASYNC240
 
     return read

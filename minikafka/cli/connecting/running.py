@@ -1,4 +1,7 @@
-"""Runs a tool's coroutine: signals cancel it, so that clients close in order; errors get a code."""
+"""Runs a command's coroutine and converts client errors to command errors.
+
+SIGINT and SIGTERM cancel the coroutine, so that its clients close cleanly.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +17,13 @@ from minikafka.records.compression import CODEC_MODULES
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.late_imports import pin_modules
 from minikafka.runtime.printable import printable
+from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
-_SOON_OVER_S = 1.0
-"""Most tools end within this; one that goes on shall outlive an upgrade of what it may need."""
+_PRELOAD_AFTER_S = 1.0
+"""After this long, a command preloads the modules that it may need later, so that upgrading the
+package cannot break it. Most commands finish sooner.
+"""
 _REPEATED_AFTER_S = 5.0
 
 
@@ -35,7 +41,9 @@ class _OneLine(logging.Formatter):
 
 
 class _Once(logging.Filter):
-    """A tool may have several clients, and each warns of the same broker."""
+    """A logging filter that drops repeated messages. A command may have several clients that all
+    warn about the same broker.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -51,11 +59,15 @@ class _Once(logging.Filter):
 
 @asynccontextmanager
 async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
-    """Start the client and close it afterwards. ToolError when nobody answers."""
+    """Start a client and close it after the `with` block.
+
+    Raises ToolError if no broker responds.
+    """
     try:
         await client.start()
     except (NotConnected, Timeout) as error:
-        raise ToolError(f"no broker answers at {bootstrap} ({error})") from error
+        reason = with_setting_names(str(error))
+        raise ToolError(f"could not reach a broker at {bootstrap} ({reason})") from error
     try:
         yield client
     finally:
@@ -63,8 +75,12 @@ async def connected(client: C, bootstrap: str) -> AsyncIterator[C]:
 
 
 def run_async(work: Coroutine[Any, Any, int]) -> int:
-    """The exit code; 128 + signal after SIGINT and SIGTERM. ToolError for what a client raises."""
-    # What the client warns of while it goes on trying, such as a broker that cannot be reached.
+    """Run a coroutine and return its exit status, or 128 plus the signal number if interrupted.
+
+    Client errors are raised as ToolError.
+    """
+    # Print the warnings that a client logs while it retries, for example about an unreachable
+    # broker.
     handler = logging.StreamHandler()
     handler.setFormatter(_OneLine("minikafka: %(message)s"))
     handler.addFilter(_Once())
@@ -72,14 +88,14 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
     try:
         return asyncio.run(_until_signalled(work))
     except ConfigError as error:
-        raise UsageError(str(error)) from error
+        raise UsageError(with_setting_names(str(error))) from error
     except (ClientError, MissingExtraError) as error:
-        raise ToolError(str(error)) from error
+        raise ToolError(with_setting_names(str(error))) from error
 
 
 async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
     task = asyncio.current_task()
-    assert task is not None, "run as a task"
+    assert task is not None, "this coroutine must run in a task"
     received: list[int] = []
 
     def stop(number: int) -> None:
@@ -89,7 +105,7 @@ async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop, number)
-    loop.call_later(_SOON_OVER_S, lambda: pin_modules((), others=CODEC_MODULES))
+    loop.call_later(_PRELOAD_AFTER_S, lambda: pin_modules((), others=CODEC_MODULES))
     try:
         return await work
     except asyncio.CancelledError:

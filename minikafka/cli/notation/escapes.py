@@ -1,4 +1,4 @@
-"""Backslash escapes in what users give as delimiters and formats."""
+"""Decodes backslash escapes in the delimiters and format strings that users give."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ _LETTERS: Final = {"n": b"\n", "r": b"\r", "t": b"\t", "0": b"\0", "\\": b"\\"}
 
 
 def unescape(text: str) -> bytes:
-    r"""`\n \r \t \0 \\ \xHH` as bytes, all else as UTF-8. UsageError for other escapes."""
+    r"""Encode text as UTF-8, replacing the escapes `\n \r \t \0 \\ \xHH` with their bytes.
+
+    Raises UsageError for any other escape.
+    """
     out = bytearray()
     rest = iter(text)
     for letter in rest:
@@ -22,10 +25,10 @@ def unescape(text: str) -> bytes:
         if escape == "x":
             digits = next(rest, "") + next(rest, "")
             if len(digits) < 2 or not set(digits) <= set(hexdigits):
-                raise UsageError(rf"\x{digits} is no byte: two hexadecimal digits")
+                raise UsageError(f"invalid escape \\x{digits}: expected two hexadecimal digits")
             out.append(int(digits, 16))
         elif escape in _LETTERS:
             out += _LETTERS[escape]
         else:
-            raise UsageError(rf"no escape is \{escape}")
+            raise UsageError(f"unknown escape \\{escape}")
     return bytes(out)

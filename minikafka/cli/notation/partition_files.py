@@ -1,11 +1,12 @@
-"""Files that say something of each of some partitions, in the forms of Kafka's tools and rpk.
+"""Reads files with per-partition replicas or offsets, in the formats of Kafka's tools and rpk.
 
-| what | form |
+| Content | Format |
 |---|---|
 | replicas | `{"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [1, 2]}]}` |
-| offsets | the same with `"offset": 5`; or lines of `[group,]topic,partition,offset` |
+| offsets | the same with `"offset": 5`, or lines of `[group,]topic,partition,offset` |
 
-Commas may be semicolons, tabs or blanks. A file that is wrong anywhere is refused as a whole.
+Columns may be separated by commas, semicolons, tabs or spaces. A single error causes the whole file
+to be rejected.
 """
 
 from __future__ import annotations
@@ -26,18 +27,24 @@ from minikafka_client import TopicPartition
 
 T = TypeVar("T")
 _Entry = tuple[str, Any, Any, Any]
-"""Where it stands in the file, topic, partition, value."""
+"""An unvalidated entry: its location in the file, its topic, its partition and its value."""
 
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 
 
 def read_replicas(path: str) -> dict[TopicPartition, list[int]]:
-    """A plan of `kafka-reassign-partitions`; `-` is stdin. ToolError, OSError."""
+    """Read a plan in the format of `kafka-reassign-partitions`. The path `-` means stdin.
+
+    Raises ToolError or OSError if the file is invalid or unreadable.
+    """
     return _read(path, lambda text: _json_entries(text, "replicas"), _replicas)
 
 
 def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, int]:
-    """Offsets as JSON or lines, of which those of other groups are left out. ToolError, OSError."""
+    """Read offsets from a JSON or delimited text file, skipping lines that belong to other groups.
+
+    Raises ToolError or OSError if the file is invalid or unreadable.
+    """
 
     def entries(text: str) -> Iterable[_Entry]:
         is_json = text.lstrip().startswith(("{", "["))
@@ -47,7 +54,7 @@ def read_offsets(path: str, group: str | None = None) -> dict[TopicPartition, in
 
 
 def partitions_document(name: str, values: Mapping[TopicPartition, object]) -> dict[str, Any]:
-    """What the two functions above read, as JSON."""
+    """Build the JSON document that `read_replicas` and `read_offsets` accept."""
     return {
         "version": 1,
         "partitions": [
@@ -73,9 +80,15 @@ def _read(
         try:
             if not isinstance(topic, str) or not topic.strip():
                 raise ValueError("the topic is missing")
-            place, value = TopicPartition(topic.strip(), _whole("partition", partition)), parse(raw)
-            if found.setdefault(place, value) != value:
-                raise ValueError(f"{topic}-{partition} stands here twice, with {found[place]} too")
+            topic_partition, value = (
+                TopicPartition(topic.strip(), _whole("partition", partition)),
+                parse(raw),
+            )
+            if found.setdefault(topic_partition, value) != value:
+                raise ValueError(
+                    f"{topic}-{partition} is listed twice; the earlier entry has "
+                    f"{found[topic_partition]}"
+                )
         except ValueError as error:
             raise ToolError(f"{path}: {where}: {error}") from None
     return found
@@ -85,11 +98,18 @@ def _json_entries(text: str, name: str) -> Iterator[_Entry]:
     document = json.loads(text)
     listed = document.get("partitions") if isinstance(document, dict) else None
     if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
-        raise ValueError(f'is not {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}')
+        raise ValueError(
+            f'expected {{"partitions": [{{"topic": …, "partition": …, "{name}": …}}]}}'
+        )
     if str(document.get("version", 1)) != "1":
-        raise ValueError(f"has version {document['version']}, not 1")
+        raise ValueError(
+            f"the file has version {document['version']}, but only version 1 is supported"
+        )
     if any(path != "any" for each in listed for path in _listed(each.get("log_dirs"))):
-        sys.stderr.write("minikafka: log_dirs are ignored: each broker chooses its directory\n")
+        sys.stderr.write(
+            "minikafka: log_dirs is ignored, because each broker chooses the directory for a "
+            "replica\n"
+        )
     for number, each in enumerate(listed, 1):
         yield f"entry {number}", each.get("topic"), each.get("partition"), each.get(name)
 
@@ -102,7 +122,7 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     for delimiter in ",;\t ":
         rows = _rows(text, delimiter)
         if not rows:
-            raise ValueError("is empty")
+            raise ValueError("the file is empty")
         if len(rows[0][1]) >= 3:
             break
     titles = _COLUMNS[-4 if len(rows[0][1]) == 4 else -3 :]
@@ -111,19 +131,22 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     entries, groups = [], set()
     for number, cells in rows:
         if not len(titles) >= len(cells) > max(map(titles.index, _COLUMNS[1:])):
-            raise ValueError(f"line {number} is not {','.join(titles)}")
+            raise ValueError(f"line {number} does not have the columns {','.join(titles)}")
         row = dict(zip(titles, cells, strict=False))
         groups.add(owner := row.get("group", group))
         if owner == group:
             entries.append((f"line {number}", row["topic"], row["partition"], row["offset"]))
     if groups and not entries:
         others = some_of(sorted(map(str, groups)), 5)
-        raise ValueError(f"has offsets of {others} only; without the group's column it fits any")
+        raise ValueError(
+            f"the file only has offsets of {others}; remove the group column to use it for any "
+            "group"
+        )
     return entries
 
 
 def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
-    """The lines that say something, with their numbers."""
+    """Return the line number and the cells of each line that is neither blank nor a comment."""
     reader = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
     rows = []
     for cells in reader:
@@ -136,9 +159,12 @@ def _rows(text: str, delimiter: str) -> list[tuple[int, list[str]]]:
 
 
 def _whole(name: str, value: Any, at_least: int = 0) -> int:
-    """Not `1.23E+11` or `1,234`, which is what a spreadsheet has left of a number."""
+    """Parse an integer.
+
+    Values that a spreadsheet reformatted, like `1.23E+11`, raise ValueError.
+    """
     if not re.fullmatch(r"-?[0-9]{1,18}", str(value)) or int(value) < at_least:
-        raise ValueError(f"the {name} is {value!r}, not a whole number from {at_least} on")
+        raise ValueError(f"the {name} must be an integer of at least {at_least}, not {value!r}")
     return int(value)
 
 
@@ -147,5 +173,5 @@ def _replicas(value: Any) -> list[int]:
         raise ValueError("replicas must be a list of broker ids")
     replicas = [_whole("broker", each) for each in value]
     if len(set(replicas)) < len(replicas):
-        raise ValueError(f"replicas {replicas} name a broker twice")
+        raise ValueError(f"the replica list {replicas} contains a broker twice")
     return replicas

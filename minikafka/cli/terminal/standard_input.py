@@ -1,4 +1,4 @@
-"""stdin in pieces, without keeping the loop from its connections."""
+"""Reads stdin in chunks without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ _READ_BYTES: Final = 256 * 1024
 
 
 async def split_input(fd: int, delimiter: bytes) -> AsyncIterator[list[bytes]]:
-    """The parts between delimiters, as many at a time as there are; a last one may lack its own.
+    """Read from `fd` and yield lists of the delimited parts that are available so far.
 
-    A delimiter at the end begins no empty part.
+    The last part does not need a delimiter. A delimiter at the end of the input does not produce an
+    empty part.
     """
     rest = b""
     async for chunk in _chunks(fd):
@@ -28,16 +29,16 @@ async def _chunks(fd: int) -> AsyncIterator[bytes]:
     loop = asyncio.get_running_loop()
     watched = True
     while True:
-        turn = loop.create_future()
+        readable = loop.create_future()
         if watched:
             try:
-                loop.add_reader(fd, _wake, turn)
+                loop.add_reader(fd, _wake, readable)
             except PermissionError:
-                watched = False  # a regular file is always ready and cannot be waited for
+                watched = False  # A regular file is always readable and cannot be polled.
         if not watched:
-            loop.call_soon(_wake, turn)
+            loop.call_soon(_wake, readable)
         try:
-            await turn
+            await readable
         finally:
             if watched:
                 loop.remove_reader(fd)
@@ -47,6 +48,6 @@ async def _chunks(fd: int) -> AsyncIterator[bytes]:
         yield chunk
 
 
-def _wake(turn: asyncio.Future[None]) -> None:
-    if not turn.done():
-        turn.set_result(None)
+def _wake(readable: asyncio.Future[None]) -> None:
+    if not readable.done():
+        readable.set_result(None)

@@ -1,4 +1,4 @@
-"""A record together with what its batch says about it."""
+"""Decodes batches into entries, each of which combines a record with its batch's metadata."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-from minikafka.console.asking import Refusal
+from minikafka.console.arguments import RequestError
 from minikafka.records.batch import BatchHeader
 from minikafka.records.errors import CorruptRecordError, MissingExtraError
 from minikafka.records.record import Record, decode_records
@@ -15,14 +15,19 @@ from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredB
 _DECOMPRESSED_MAX_BYTES: Final = 64 << 20
 _RECORDS_AND_HEADERS_MAX: Final = 300_000
 _KEPT_BYTES: Final = 32 << 10
-"""Of a key or value in a list: enough to decode most, so that their beginning can be shown."""
+"""How many bytes of a key or value are kept for a list of records. This is enough to decode most
+values and show a preview.
+"""
 _KEPT_HEADERS: Final = 8
 
 
 class Entry(NamedTuple):
-    """`sizes` are those of the whole key and value; `record` may have only their beginnings."""
+    """A record with its partition and batch header.
 
-    place: TopicPartition
+    `sizes` holds the full sizes of the key and the value, because `record` may be truncated.
+    """
+
+    topic_partition: TopicPartition
     record: Record
     batch: BatchHeader
     kind: str
@@ -30,13 +35,16 @@ class Entry(NamedTuple):
     header_count: int
 
     def contains(self, text: bytes) -> bool:
-        """Whether key, value or a header has this text, given in lower case; ASCII's is ignored."""
+        """Return whether the key, the value or a header contains `text`, ignoring ASCII case.
+
+        `text` must be in lower case.
+        """
         _, _, key, value, headers = self.record
         parts = [key, value, *(part for name, own in headers for part in (name.encode(), own))]
         return self.kind != "marker" and any(part and text in part.lower() for part in parts)
 
     def shortened(self) -> Entry:
-        """As much as a list needs."""
+        """Return a copy whose key, value and headers are truncated for display in a list."""
         offset, timestamp, key, value, headers = self.record
         kept = tuple((name[:100], own and own[:100]) for name, own in headers[:_KEPT_HEADERS])
         key, value = key and key[:_KEPT_BYTES], value and value[:_KEPT_BYTES]
@@ -44,9 +52,13 @@ class Entry(NamedTuple):
 
 
 def entries_of(
-    place: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
+    topic_partition: TopicPartition, batch: StoredBatch, *, is_forward: bool = True
 ) -> Iterator[Entry]:
-    """Raises CorruptData, also if the batch is too large or its codec is not installed."""
+    """Yield an entry for each record in a batch.
+
+    Raises CorruptData if the batch is corrupt or too large, or if its compression codec is not
+    installed.
+    """
     try:
         records = decode_records(
             batch.data, _DECOMPRESSED_MAX_BYTES, limit_count=_RECORDS_AND_HEADERS_MAX
@@ -56,20 +68,26 @@ def entries_of(
         raise CorruptData(text) from error
     for record in records if is_forward else reversed(records):
         sizes = len(record.key or b""), len(record.value or b"")
-        yield Entry(place, record, batch.header, batch.kind, sizes, len(record.headers))
+        yield Entry(topic_partition, record, batch.header, batch.kind, sizes, len(record.headers))
 
 
-async def read_entry(admin: Admin, place: TopicPartition, offset: int) -> Entry:
-    """The whole record at this offset. Raises Refusal, ClientError."""
+async def read_entry(admin: Admin, topic_partition: TopicPartition, offset: int) -> Entry:
+    """Fetch the complete record at an offset.
+
+    Raises RequestError if there is no such record, and ClientError if the fetch fails.
+    """
     try:
-        batches = await admin.read_batches(place, offset, max_bytes=1)
+        batches = await admin.read_batches(topic_partition, offset, max_bytes=1)
     except BrokerError as error:
         if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
             raise
         batches = []
     for batch in batches:
-        for entry in entries_of(place, batch):
+        for entry in entries_of(topic_partition, batch):
             if entry.record.offset == offset:
                 return entry
-    text = f"There is no record at offset {offset}: it is not written yet, deleted or compacted."
-    raise Refusal(text, HTTPStatus.NOT_FOUND)
+    text = (
+        f"There is no record at offset {offset}. It has not been written yet, or it was deleted "
+        "or compacted away."
+    )
+    raise RequestError(text, HTTPStatus.NOT_FOUND)

@@ -1,4 +1,8 @@
-"""Bytes as text for people. What does not fit its format falls back by itself, with the reason."""
+"""Converts keys, values and headers to readable text.
+
+Data that does not match the requested format is shown as text or hex, with a note that explains
+why.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ import struct
 from codecs import getincrementaldecoder
 from typing import Final, Literal
 
-from minikafka.console.asking import Json, long
+from minikafka.console.arguments import Json, long
 from minikafka.console.reading.entries import Entry
 from minikafka.console.reading.registry import RegistryReader
 from minikafka.records.control import ControlType, decode_control_key
@@ -18,7 +22,9 @@ from minikafka_client.serializers import SerializationContext
 
 _NUMBERS: Final = {"int32": ">i", "int64": ">q", "double": ">d"}
 FORMATS: Final = ("", "text", "json", "hex", "registry", *_NUMBERS)
-"""The empty one detects text and JSON, and the framing of a registry if there is one."""
+"""The display formats. The empty string selects automatic detection of text, JSON and, if a schema
+registry is configured, the registry's wire format.
+"""
 
 _HEADERS_SHOWN: Final = 100
 _HEADER_CHARACTERS: Final = 1000
@@ -33,7 +39,9 @@ _MARKERS: Final[dict[int, str]] = {
 
 
 class Presenter:
-    """Describes the records of one request; keys and values get at most `characters` each."""
+    """Formats the records of one request. Each key and value is cut off after `characters`
+    characters.
+    """
 
     def __init__(
         self,
@@ -49,11 +57,11 @@ class Presenter:
         self._headers_format = headers_format
 
     async def describe(self, entry: Entry) -> Json:
-        """For the page."""
+        """Return the JSON description of a record for the web page."""
         record, batch = entry.record, entry.batch
         is_marker = entry.kind == "marker"
         return {
-            "partition": entry.place.partition,
+            "partition": entry.topic_partition.partition,
             "offset": long(record.offset),
             "timestamp": long(record.timestamp),
             "kind": entry.kind,
@@ -72,7 +80,7 @@ class Presenter:
         data = entry.record.key if field == "key" else entry.record.value
         size_bytes, wanted, note = entry.sizes[field == "value"], self._formats[field], ""
         if data and self._registry and wanted in ("", "registry") and len(data) == size_bytes:
-            context = SerializationContext(entry.place.topic, field)
+            context = SerializationContext(entry.topic_partition.topic, field)
             try:
                 decoded = await self._registry.decode(data, entry.record.headers, context)
             except ValueError as error:
@@ -83,38 +91,44 @@ class Presenter:
                     return _shown(
                         indented(text, self._characters), name, size_bytes, self._characters
                     )
-                note = "It has no schema id." if wanted else ""
+                note = "The data has no schema id." if wanted else ""
         shown = show(data, wanted, self._characters, size_bytes)
         return shown and shown | {"note": note or shown["note"]}
 
 
 def show(data: bytes | None, wanted: str, characters: int, size_bytes: int = 0) -> Json | None:
-    """`data` in a format; it may be only the beginning of `size_bytes`."""
+    """Render `data` in the requested format.
+
+    If `data` has been truncated, `size_bytes` is its original size.
+    """
     if data is None:
         return None
     size_bytes, note = max(size_bytes, len(data)), ""
     if layout := _NUMBERS.get(wanted):
         if size_bytes == struct.calcsize(layout):
             return _shown(str(struct.unpack(layout, data)[0]), wanted, size_bytes, characters)
-        note = f"Not {wanted}: it has {size_bytes} bytes."
+        note = f"The data is not a valid {wanted}, because it has {size_bytes} bytes."
     elif wanted != "hex":
         is_whole = size_bytes == len(data)
         try:
             text = getincrementaldecoder("utf-8")().decode(data, final=is_whole)
         except UnicodeDecodeError:
-            note = "It is not UTF-8." if wanted else ""
+            note = "The data is not valid UTF-8." if wanted else ""
         else:
             may_be_json = wanted == "json" or (not wanted and text.lstrip().startswith(("{", "[")))
             if may_be_json and is_whole and _is_json(text):
                 return _shown(indented(text, characters), "JSON", size_bytes, characters)
             if wanted or not _BINARY.search(text):
-                note = "It is not JSON." if wanted == "json" and is_whole else ""
+                note = "The data is not valid JSON." if wanted == "json" and is_whole else ""
                 return _shown(text, "text", size_bytes, characters, note)
     return _shown(data[:characters].hex(" "), "hex", size_bytes, characters, note)
 
 
 def indented(document: str, characters: int) -> str:
-    """Valid JSON laid out until it has `characters`. As text: parsing would round numbers."""
+    """Indent a valid JSON document, stopping once the result is longer than `characters`.
+
+    The function works on the text, because parsing the document would round numbers.
+    """
     pieces: list[str] = []
     depth = length = 0
     for token in _JSON_TOKEN.finditer(document):
@@ -131,7 +145,8 @@ def indented(document: str, characters: int) -> str:
 
 def _is_json(text: str) -> bool:
     try:
-        json.loads(text, parse_int=len, parse_float=len, object_pairs_hook=len)  # keeps nothing
+        # The hooks discard the parsed values to save memory.
+        json.loads(text, parse_int=len, parse_float=len, object_pairs_hook=len)
     except (ValueError, RecursionError):
         return False
     return True

@@ -1,12 +1,12 @@
-"""Users, rights and quotas as rows of text. Of a password the cluster tells only that it is set."""
+"""The request handler that lists SCRAM users, ACLs and quotas. Passwords are never available."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from minikafka.console.asking import Arguments, Json
-from minikafka.console.watching.readings import Question
-from minikafka.console.watching.visit import Visit
+from minikafka.console.arguments import Arguments, Json
+from minikafka.console.watching.query_cache import Query
+from minikafka.console.watching.session import Session
 from minikafka_client import Admin, BrokerError, ErrorCode, PatternType
 
 _USERS_TIMEOUT_MS: Final = 5000
@@ -15,12 +15,12 @@ _Rows = list[list[str]]
 
 
 async def _users(admin: Admin) -> _Rows:
-    # Apache Kafka 4.3 never answers a client that lacks the right.
+    # Apache Kafka 4.3 never responds to this request if the client lacks permission.
     users = await admin.describe_scram_credentials(timeout_ms=_USERS_TIMEOUT_MS)
     return [[user, name, str(count)] for user, own in users.items() for name, count in own.items()]
 
 
-async def _rights(admin: Admin) -> _Rows:
+async def _acls(admin: Admin) -> _Rows:
     return [
         [
             acl.principal,
@@ -47,21 +47,28 @@ async def _quotas(admin: Admin) -> _Rows:
     ]
 
 
-_KINDS: Final = {"users": _users, "rights": _rights, "quotas": _quotas}
+_KINDS: Final = {"users": _users, "rights": _acls, "quotas": _quotas}
 
 
-async def listing(visit: Visit, arguments: Arguments) -> Json:
-    """One page of one kind; `refusal` is the cluster's reason for telling none."""
+async def listing(session: Session, arguments: Arguments) -> Json:
+    """Return one page of users, ACLs or quotas.
+
+    If the cluster rejects the request, the `refusal` field contains the reason.
+    """
     kind = arguments.choice("kind", _KINDS)
 
     async def ask() -> _Rows:
-        return sorted(await _KINDS[kind](await visit.admin("access")))
+        return sorted(await _KINDS[kind](await session.admin("access")))
 
     rows, refusal = [], None
     try:
-        rows = await visit.readings.get(Question(kind, ask, lambda found: 2 + len(found) / 500))
+        rows = await session.cache.get(Query(kind, ask, lambda found: 2 + len(found) / 500))
     except BrokerError as error:
         is_open = error.code is ErrorCode.SECURITY_DISABLED
-        refusal = "No authorizer is set: everybody may do everything." if is_open else str(error)
-    shown, place = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
-    return {"rows": list(shown), **place, "refusal": refusal}
+        refusal = (
+            "No authorizer is configured, so every client may perform every operation."
+            if is_open
+            else str(error)
+        )
+    shown, paging = arguments.page_of([row for row in rows if arguments.matches(" ".join(row))])
+    return {"rows": list(shown), **paging, "refusal": refusal}

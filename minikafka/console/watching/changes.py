@@ -1,85 +1,97 @@
-"""What has happened between two topologies, in Kafka's words, and why such things happen."""
+"""Compares two snapshots of the cluster topology and describes each change as a timeline event."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.console.watching.history import Happening, Tone
+from minikafka.console.watching.history import TimelineEvent, Tone
 from minikafka.console.watching.topology import Topology
 from minikafka.operations.topics import partition_name
 from minikafka_client import PartitionInfo
 
 _FENCED: Final = (
-    "It has shut down, or the controller no longer hears from it. A fenced broker leads nothing, "
-    "and clients are not sent to it."
+    "The broker has shut down, or the controller no longer receives its heartbeats. A fenced "
+    "broker leads no partitions, and clients are not directed to it."
 )
-_UNFENCED: Final = "It sends heartbeats to the controller again, and has caught up on the metadata."
+_UNFENCED: Final = (
+    "The broker is sending heartbeats to the controller again and has caught up with the "
+    "metadata log."
+)
 _ELECTED: Final = (
-    "A majority of the voters has elected it, as its metadata log is as new as theirs."
+    "A majority of the voters elected this node, because its metadata log is at least as up to "
+    "date as theirs."
 )
 _NO_CONTROLLER: Final = (
-    "An election needs a majority of the voters. Until then no leader and no ISR can change; "
-    "leaders that are alive go on serving."
+    "Electing a controller requires a majority of the voters. Until then, partition leaders and "
+    "ISRs cannot change, but running leaders keep serving clients."
 )
 _CLEAN: Final = (
-    "The controller has chosen a replica that has every committed record, and raised the leader "
-    "epoch, by which the former leader is refused."
+    "The controller chose a replica that has every committed record. It also increased the "
+    "leader epoch, so that the former leader's requests are rejected."
 )
 _NOT_FROM_ISR: Final = (
-    "It was not in the ISR when last seen. If this was an unclean election, the committed records "
-    "that it lacks are lost."
+    "The new leader was not in the ISR at the last poll. If this was an unclean election, any "
+    "committed records that it lacks are lost."
 )
-_OFFLINE: Final = "No replica that is known to have every committed record is alive."
+_OFFLINE: Final = "None of the replicas that are known to have every committed record is running."
 _SHRUNK: Final = (
-    "Its broker was fenced, or it has not caught up with the leader for replica.lag.time.max.ms. "
-    "The high watermark no longer waits for it."
+    "The broker was fenced, or its replica has not caught up with the leader for "
+    "replica.lag.time.max.ms. The high watermark no longer waits for this replica."
 )
-_EXPANDED: Final = "It has fetched from the leader up to the high watermark."
+_EXPANDED: Final = "The replica has fetched all records up to the leader's high watermark."
 
 _Change = tuple[Tone, str, str]
-"""Tone, text with `{}` for the partitions, reason."""
+"""A partition change: its tone, its text with `{}` for the partition names, and its explanation."""
 
 
-def changes_between(old: Topology, new: Topology) -> Iterator[Happening]:
-    """Causes before their effects; partitions to which the same has happened are told together."""
+def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
+    """Yield an event for each difference between two topologies, with causes before their effects.
+
+    Partitions with the same change share one event.
+    """
     yield from _of_the_quorum(old, new)
     for broker in sorted(set(old.live) - set(new.live)):
-        yield Happening("bad", f"Broker {broker} is fenced.", _FENCED)
+        yield TimelineEvent("bad", f"Broker {broker} is fenced.", _FENCED)
     for broker in sorted(set(new.live) - set(old.live)):
-        yield Happening("good", f"Broker {broker} is unfenced.", _UNFENCED)
+        yield TimelineEvent("good", f"Broker {broker} is unfenced.", _UNFENCED)
     ids = [{(name, each.topic_id) for name, each in side.topics.items()} for side in (old, new)]
     for verb, topics in (("deleted", ids[0] - ids[1]), ("created", ids[1] - ids[0])):
         if topics:
             text = f"Topic {verb}: {{}}."
-            yield Happening("info", text, "", {name: [name] for name, _ in topics})
+            yield TimelineEvent("info", text, "", {name: [name] for name, _ in topics})
     lasting = {name for name, _ in ids[0] & ids[1]}
     alike: dict[_Change, dict[str, list[str]]] = {}
-    for place, now in new.partitions.items():
-        if place.topic in lasting and (before := old.partitions.get(place)) != now:
+    for topic_partition, now in new.partitions.items():
+        if (
+            topic_partition.topic in lasting
+            and (before := old.partitions.get(topic_partition)) != now
+        ):
             for change in _of_a_partition(before, now):
                 subjects = alike.setdefault(change, {})
-                subjects.setdefault(place.topic, []).append(partition_name(place))
+                subjects.setdefault(topic_partition.topic, []).append(
+                    partition_name(topic_partition)
+                )
     for change, subjects in alike.items():
-        yield Happening(*change, subjects)
+        yield TimelineEvent(*change, subjects)
 
 
-def _of_the_quorum(old: Topology, new: Topology) -> Iterator[Happening]:
+def _of_the_quorum(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
     before, now = old.quorum, new.quorum
     if now is None:
         if before is not None:
-            yield Happening("bad", "No active controller answers.", _NO_CONTROLLER)
+            yield TimelineEvent("bad", "No active controller is responding.", _NO_CONTROLLER)
     elif before is None or before.leader_epoch != now.leader_epoch:
         text = f"Node {now.leader_id} is the active controller, in epoch {now.leader_epoch}."
-        yield Happening("info", text, _ELECTED)
+        yield TimelineEvent("info", text, _ELECTED)
 
 
 def _of_a_partition(old: PartitionInfo | None, new: PartitionInfo) -> Iterator[_Change]:
     if old is None:
-        yield "info", "Added: {}.", ""
+        yield "info", "Partition added: {}.", ""
         return
     if set(old.replicas) != set(new.replicas):
-        yield "info", "Other replicas are assigned to {}.", ""
+        yield "info", "The replica assignment of {} has changed.", ""
     for broker in sorted(set(old.isr) - set(new.isr)):
         yield "warn", f"Broker {broker} has left the ISR of {{}}.", _SHRUNK
     if new.leader != old.leader:

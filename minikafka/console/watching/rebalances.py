@@ -1,4 +1,4 @@
-"""A group's rebalances step by step, from the differences between two descriptions of it."""
+"""Derives the steps of a group's rebalances from successive descriptions of the group."""
 
 from __future__ import annotations
 
@@ -6,27 +6,27 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from minikafka.console.watching.history import Happening, Series, Timeline, some_of
+from minikafka.console.watching.history import Series, Timeline, TimelineEvent, some_of
 from minikafka.operations.topics import partition_name
 from minikafka_client import GroupDescription, MemberDescription
 
 _STATES: Final = {
-    "PreparingRebalance": "The coordinator waits for every member to join again.",
-    "CompletingRebalance": "All have joined; the group's leader now assigns the partitions.",
-    "Assigning": "Members or topics have changed, and the coordinator computes a new assignment.",
-    "Reconciling": "A partition goes to its new member only when the old one has given it up.",
-    "NotReady": "Topics of the topology are missing, or do not fit it.",
-    "Stable": "Every member has what is assigned to it.",
-    "Empty": "It has no members. Its offsets are kept.",
+    "PreparingRebalance": "The coordinator is waiting for every member to rejoin.",
+    "CompletingRebalance": "All members have joined. The group leader is assigning partitions.",
+    "Assigning": "Members or topics have changed. The coordinator is computing a new assignment.",
+    "Reconciling": "A partition moves to its new owner only after the old owner has released it.",
+    "NotReady": "Topics that the topology needs are missing or do not match the topology.",
+    "Stable": "Every member owns the partitions that are assigned to it.",
+    "Empty": "The group has no members. Its committed offsets are kept.",
 }
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
-"""In these states the coordinator of a classic group does not tell who owns what."""
-_MEMBERS_TOLD: Final = 20
+"""In these states, the coordinator of a classic group does not report the members' assignments."""
+_MEMBERS_SHOWN: Final = 20
 _ID_CHARACTERS: Final = 6
 
 
 class GroupHistory:
-    """Owns a group's lag over time, its timeline, and what it was last seen as."""
+    """The lag history, the timeline and the last observed state of one group."""
 
     def __init__(self) -> None:
         self.lags = Series()
@@ -34,37 +34,48 @@ class GroupHistory:
         self._last: GroupDescription | None = None
         self._owned: dict[str, list[str]] = {}
 
-    def look(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
-        """Note what has changed since the last look."""
+    def poll(self, at_ms: int, group: GroupDescription, every_s: float) -> None:
+        """Add timeline events for the changes since the group was last observed."""
         owned = self._owned
         if group.state not in _WITHOUT_ASSIGNMENTS:
             owned = {m.member_id: list(map(partition_name, m.assignment)) for m in group.members}
         steps = [] if self._last is None else list(self._steps(self._last, group, owned))
-        self.timeline.look(at_ms, steps, every_s)
+        self.timeline.poll(at_ms, steps, every_s)
         self._last, self._owned = group, owned
 
     def _steps(
         self, old: GroupDescription, new: GroupDescription, owned: dict[str, list[str]]
-    ) -> Iterator[Happening]:
+    ) -> Iterator[TimelineEvent]:
         before, now = member_names(old.members), member_names(new.members)
         if left := [name for member, name in before.items() if member not in now]:
-            why = "It has said goodbye, or its session has timed out."
-            yield Happening("warn", f"Left: {some_of(left)}.", why)
+            why = "The member left the group, or its session timed out."
+            yield TimelineEvent("warn", f"Left: {some_of(left)}.", why)
         if joined := [name for member, name in now.items() if member not in before]:
-            yield Happening("info", f"Joined: {some_of(joined)}.")
-        state = Happening("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
+            yield TimelineEvent("info", f"Joined: {some_of(joined)}.")
+        state = TimelineEvent("info", f"The group is {new.state}.", _STATES.get(new.state, ""))
         if new.state not in (old.state, "Stable"):
             yield state
-        for verb, has, had in (("gave up", self._owned, owned), ("was given", owned, self._owned)):
+        for verb, has, had in (
+            ("released", self._owned, owned),
+            ("was assigned", owned, self._owned),
+        ):
             moves = {m: sorted({*has.get(m, ())} - {*had.get(m, ())}) for m in now}
-            told = [f"{now[m]} {verb} {some_of(places)}." for m, places in moves.items() if places]
-            yield from (Happening("info", text) for text in told[:_MEMBERS_TOLD])
+            texts = [
+                f"{now[m]} {verb} {some_of(topic_partitions)}."
+                for m, topic_partitions in moves.items()
+                if topic_partitions
+            ]
+            yield from (TimelineEvent("info", text) for text in texts[:_MEMBERS_SHOWN])
         if new.state == "Stable" != old.state:
             yield state._replace(tone="good")
 
 
 def member_names(members: Iterable[MemberDescription]) -> dict[str, str]:
-    """By member id. Most clients have one default client id, so the member id's end is added."""
+    """Return a display name for each member, by member id.
+
+    Many clients use the same default client id, so duplicate names get the end of the member id
+    appended.
+    """
     names = {m.member_id: m.instance_id or m.client_id or m.member_id for m in members}
     counts = Counter(names.values())
     return {

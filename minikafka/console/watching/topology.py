@@ -1,4 +1,4 @@
-"""Who leads what, at one moment: brokers, the quorum, and every partition's leader and ISR."""
+"""A snapshot of the cluster's brokers, its quorum, and each partition's leader and ISR."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from functools import cached_property
 from http import HTTPStatus
 from typing import Final
 
-from minikafka.console.asking import Refusal
+from minikafka.console.arguments import RequestError
 from minikafka.console.watching.brokers import BrokerCalls
 from minikafka.operations import Broker, Survey, list_brokers
 from minikafka.operations.cluster import describe_brokers
@@ -28,9 +28,12 @@ _METADATA_TIMEOUT_MS: Final = 5000
 
 @dataclass(frozen=True)
 class Topology:
-    """As the broker `witness` has it. Without a `quorum`, `quorum_error` says why."""
+    """The cluster's metadata as reported by the broker `source_broker`.
 
-    witness: int
+    If the quorum could not be described, `quorum` is None and `quorum_error` holds the reason.
+    """
+
+    source_broker: int
     cluster_id: str
     brokers: list[Broker]
     quorum: QuorumDescription | None
@@ -39,52 +42,55 @@ class Topology:
 
     @cached_property
     def partitions(self) -> dict[TopicPartition, PartitionInfo]:
-        """Those of all topics."""
+        """The state of every partition of every topic."""
         return dict(partition_states(self.topics))
 
     @cached_property
     def live(self) -> list[int]:
-        """The brokers that are not fenced."""
+        """The ids of the brokers that are not fenced."""
         return [broker.node_id for broker in self.brokers if not broker.is_fenced]
 
     @cached_property
     def replica_counts(self) -> Counter[int]:
-        """By broker."""
+        """The number of replicas on each broker."""
         return Counter(broker for each in self.partitions.values() for broker in each.replicas)
 
     @cached_property
     def leader_counts(self) -> Counter[int]:
-        """By broker; -1 counts the partitions without a leader."""
+        """The number of partitions that each broker leads.
+
+        The key -1 counts leaderless partitions.
+        """
         return Counter(each.leader for each in self.partitions.values())
 
     def topic(self, name: str) -> TopicDescription:
-        """Raises Refusal."""
+        """Return the description of a topic. Raises RequestError if the topic does not exist."""
         if name not in self.topics:
-            raise Refusal(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
+            raise RequestError(f"There is no topic {name}.", HTTPStatus.NOT_FOUND)
         return self.topics[name]
 
 
 def is_under_replicated(partition: PartitionInfo) -> bool:
-    """One without a leader is offline instead."""
+    """Return whether a partition has a leader and at least one replica outside the ISR."""
     return partition.leader >= 0 and len(partition.isr) < len(partition.replicas)
 
 
 async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None) -> Topology:
-    """Ask a broker that reaches the controller, and the same as last time if it still does.
+    """Fetch the topology from a broker that can reach the controller, preferably the one used last.
 
-    A broker that is cut off answers too, with old news, and two of them in turn would make leaders
-    seem to change back and forth. Raises ClientError if no broker answers.
+    An isolated broker also responds, but with stale metadata. Alternating between brokers would
+    make leaders appear to change back and forth. Raises ClientError if no broker responds.
     """
     if last is None:
         known = [each.node_id for each in await list_brokers(Survey(admin)) if not each.is_fenced]
     else:
-        known = [last.witness, *(each for each in last.live if each != last.witness)]
+        known = [last.source_broker, *(each for each in last.live if each != last.source_broker)]
     quorum = quorum_error = None
     try:
-        witness, quorum = await calls.first(
+        source_broker, quorum = await calls.first(
             known, lambda node: admin.describe_quorum(node_id=node, timeout_ms=_QUORUM_TIMEOUT_MS)
         )
-        known = [witness]
+        known = [source_broker]
     except ClientError as error:
         quorum_error = error
 
@@ -93,5 +99,5 @@ async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None)
         topics = await admin.describe_topics_at(node, timeout_ms=_METADATA_TIMEOUT_MS)
         return cluster_id, brokers, topics
 
-    witness, (cluster_id, brokers, topics) = await calls.first(known, ask)
-    return Topology(witness, cluster_id, brokers, quorum, quorum_error, topics)
+    source_broker, (cluster_id, brokers, topics) = await calls.first(known, ask)
+    return Topology(source_broker, cluster_id, brokers, quorum, quorum_error, topics)

@@ -1,6 +1,6 @@
-"""A cluster's state at one moment: health, settings, sizes, the times of its records.
+"""Collects a snapshot of a cluster's health, configs, log sizes and record timestamps.
 
-On a huge cluster the settings and times are those of its largest topics.
+In a very large cluster, configs and timestamps are collected only for the largest topics.
 """
 
 from __future__ import annotations
@@ -42,7 +42,10 @@ _BROKER_KEYS: Final = (*INTERNAL_TOPICS, DEFAULT_FACTOR, CHECK_INTERVAL)
 
 
 async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> ClusterState:
-    """What cannot be had is left in the survey's gaps. ClientError if no broker answers."""
+    """Return the current state of the cluster, recording any unavailable data in `survey.gaps`.
+
+    Raises ClientError if no broker responds.
+    """
     admin, clock = survey.admin, WallClock()
     before_ms = clock.now_ms()
     health = await cluster_health(survey)
@@ -65,7 +68,7 @@ async def observe_cluster(survey: Survey, groups: Sequence[GroupListing]) -> Clu
             ),
         ),
         _record_times(survey, health, names),
-        survey.ask("features", lambda ms: admin.describe_features(timeout_ms=ms)),
+        survey.try_request("features", lambda ms: admin.describe_features(timeout_ms=ms)),
     )
     return ClusterState(
         wall_ms=clock.now_ms(),
@@ -96,7 +99,10 @@ def _values(configs: Mapping[str, ConfigEntry]) -> dict[str, str]:
 
 
 def _clock_ahead_ms(health: Health, before_ms: int, after_ms: int) -> int:
-    """The quorum's leader says that it has caught up with itself just now, by its clock."""
+    """Estimate how far the quorum leader's clock is ahead of the local clock.
+
+    The leader reports its current time as its own last caught-up timestamp.
+    """
     quorum = health.overview.quorum
     theirs_ms = -1 if quorum is None else max(each.last_caught_up_ms for each in quorum.voters)
     return 0 if theirs_ms < 0 else theirs_ms - min(max(theirs_ms, before_ms), after_ms)
@@ -106,29 +112,41 @@ def _largest_topics(
     survey: Survey, health: Health, directories: Mapping[int, list[LogDirDescription]]
 ) -> list[str]:
     by_size = [each.topic for each in topic_sizes(directories) if each.topic in health.topics]
-    refusing = [place.topic for place in health.under_min_isr]
+    refusing = [topic_partition.topic for topic_partition in health.under_min_isr]
     names = list(dict.fromkeys((*refusing, *by_size, *health.topics)))
     if len(names) > _TOPICS_MAX:
-        survey.miss("settings and timestamps", f"only of the {_TOPICS_MAX} largest topics")
+        survey.record_gap(
+            "settings and timestamps", f"only the {_TOPICS_MAX} largest topics were checked"
+        )
     return names[:_TOPICS_MAX]
 
 
 async def _record_times(
     survey: Survey, health: Health, names: Sequence[str]
 ) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
-    """Of the partitions that have records, and those that had some."""
+    """Return the timestamps of the partitions with records, and the partitions that were
+    emptied.
+    """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     offline = set(health.offline)
-    places = [place for place in partitions_of(topics) if place not in offline]
-    if len(places) > _PARTITIONS_MAX:
-        survey.miss("timestamps", f"only of {_PARTITIONS_MAX} partitions of the largest topics")
-    largest = await offsets_at(survey, places[:_PARTITIONS_MAX], MAX_TIMESTAMP)
-    stamped = {place for place, found in largest.items() if found.timestamp_ms >= 0}
+    topic_partitions = [
+        topic_partition
+        for topic_partition in partitions_of(topics)
+        if topic_partition not in offline
+    ]
+    if len(topic_partitions) > _PARTITIONS_MAX:
+        survey.record_gap(
+            "timestamps", f"only {_PARTITIONS_MAX} partitions of the largest topics were checked"
+        )
+    largest = await offsets_at(survey, topic_partitions[:_PARTITIONS_MAX], MAX_TIMESTAMP)
+    stamped = {
+        topic_partition for topic_partition, found in largest.items() if found.timestamp_ms >= 0
+    }
     first = await offsets_at(survey, stamped, 0)
     times = {
-        place: RecordTimes(found.timestamp_ms, largest[place].timestamp_ms)
-        for place, found in first.items()
+        topic_partition: RecordTimes(found.timestamp_ms, largest[topic_partition].timestamp_ms)
+        for topic_partition, found in first.items()
         if found.offset >= 0
     }
     starts = await offsets_at(survey, largest.keys() - times.keys(), EARLIEST)
-    return times, [place for place, found in starts.items() if found.offset > 0]
+    return times, [topic_partition for topic_partition, found in starts.items() if found.offset > 0]

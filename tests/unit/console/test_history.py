@@ -1,11 +1,11 @@
-"""What the console remembers is bounded, and says where nobody was watching."""
+"""Tests that the console's history is bounded and marks the periods in which no page was open."""
 
-from minikafka.console.watching.history import Happening, Rate, Recent, Series, Timeline
+from minikafka.console.watching.history import LruCache, Rate, Series, Timeline, TimelineEvent
 from minikafka.console.watching.rebalances import GroupHistory
 from minikafka_client import GroupDescription, MemberDescription, TopicPartition
 
 
-def test_a_series_is_bounded_and_ends_in_the_present():
+def test_series_is_bounded_and_keeps_the_latest_point():
     series = Series()
     for at_ms in range(0, 3_000_001, 500):
         series.add(at_ms, at_ms)
@@ -14,27 +14,27 @@ def test_a_series_is_bounded_and_ends_in_the_present():
     assert series.points[0][0] < 2_500_000
 
 
-def test_a_rate_has_a_gap_in_the_place_of_an_average():
+def test_rate_shows_a_gap_instead_of_averaging_over_it():
     rate = Rate()
     for at_ms, end in ((100_000, 0), (102_000, 20), (200_000, 9000), (202_000, 9002)):
         rate.add(at_ms, {"t-0": end})
     assert list(rate.series.points) == [(102_000, 10), (102_000, None), (202_000, 1)]
 
 
-def test_a_partition_that_returns_or_is_truncated_is_no_burst():
+def test_new_or_truncated_partition_causes_no_rate_spike():
     rate = Rate()
     rate.add(100_000, {"a": 50})
     rate.add(102_000, {"a": 10, "b": 1_000_000})
     assert list(rate.series.points) == [(102_000, 0)]
 
 
-def test_a_timeline_tells_of_its_gap_and_of_one_topic():
+def test_timeline_marks_gaps_and_filters_by_topic():
     timeline = Timeline()
     subjects = {"__internal": ["__internal-0"], "a": ["a-0"], "b": ["b-0", "b-1", "b-2", "b-3"]}
-    timeline.look(0, [])
-    timeline.look(1000, [])
-    timeline.look(61_000, [Happening("bad", "No leader for {}.", "", subjects)])
-    gap = "Not watched for 60 s."
+    timeline.poll(0, [])
+    timeline.poll(1000, [])
+    timeline.poll(61_000, [TimelineEvent("bad", "No leader for {}.", "", subjects)])
+    gap = "Not monitored for 60 s."
     for topic, texts in {
         None: ["No leader for a-0, b-0, b-1 and 3 more.", gap],
         "a": ["No leader for a-0.", gap],
@@ -43,8 +43,8 @@ def test_a_timeline_tells_of_its_gap_and_of_one_topic():
         assert [each["text"] for each in timeline.shown(topic)] == texts
 
 
-def test_what_was_not_used_for_longest_is_dropped():
-    recent = Recent(2)
+def test_least_recently_used_entry_is_evicted():
+    recent = LruCache(2)
     for key in "abac":
         recent.get(key, key.upper)
     assert [recent.get(key, str) for key in "acb"] == ["A", "C", ""]
@@ -53,22 +53,22 @@ def test_what_was_not_used_for_longest_is_dropped():
 def test_a_timeline_keeps_fewer_events_if_they_name_very_many_partitions():
     timeline, subjects = Timeline(), {"wide": ["wide-0"] * 30_000}
     for at_ms in range(10):
-        timeline.add(at_ms, Happening("bad", "No leader for {}.", "", subjects))
+        timeline.add(at_ms, TimelineEvent("bad", "No leader for {}.", "", subjects))
     assert [each["at"] for each in timeline.shown()] == [9, 8, 7]
     for at_ms in range(200):
-        timeline.add(at_ms, Happening("info", "Topic created: {}.", "", {"a": ["a"]}))
+        timeline.add(at_ms, TimelineEvent("info", "Topic created: {}.", "", {"a": ["a"]}))
     assert timeline.shown("wide") == []
 
 
-def test_members_with_one_client_id_are_told_apart():
-    history, place = GroupHistory(), TopicPartition("t", 0)
+def test_members_with_the_same_client_id_get_distinct_names():
+    history, topic_partition = GroupHistory(), TopicPartition("t", 0)
     for owner in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb"):
         members = [
-            MemberDescription(each, None, "rdkafka", "/::1", [place] * (each == owner))
+            MemberDescription(each, None, "rdkafka", "/::1", [topic_partition] * (each == owner))
             for each in ("rdkafka-0-aaaaaa", "rdkafka-0-bbbbbb")
         ]
-        history.look(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
+        history.poll(0, GroupDescription("g", "Stable", "consumer", "uniform", members), 0)
     assert [each["text"] for each in history.timeline.shown()] == [
-        "rdkafka (…bbbbbb) was given t-0.",
-        "rdkafka (…aaaaaa) gave up t-0.",
+        "rdkafka (…bbbbbb) was assigned t-0.",
+        "rdkafka (…aaaaaa) released t-0.",
     ]

@@ -1,4 +1,4 @@
-"""`minikafka configs`."""
+"""Implements the list, describe and alter actions of `minikafka configs`."""
 
 from __future__ import annotations
 
@@ -19,18 +19,17 @@ from minikafka.operations import Survey
 from minikafka_client import ConfigEntry, ConfigOperation, ConfigSource, ResourceType
 
 _DEFAULTS: Final = (ConfigSource.DEFAULT_CONFIG, ConfigSource.STATIC_BROKER_CONFIG)
-_SECRET: Final = "(secret)"  # what is shown, not a secret
+_SECRET: Final = "(secret)"  # This placeholder is printed instead of a sensitive value.
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     return run_survey(options, _ACTIONS)
 
 
 async def _list(survey: Survey, options: Namespace) -> None:
     for kind in options.kinds:
         if kind not in KINDS:
-            raise UsageError(f"{kind}: one of {', '.join(KINDS)}")
+            raise UsageError(f"unknown kind {kind}; choose from {', '.join(KINDS)}")
     found = await survey.admin.list_config_resources(
         *map(_kind, options.kinds), timeout_ms=survey.timeout_ms
     )
@@ -45,7 +44,7 @@ async def _describe(survey: Survey, options: Namespace) -> None:
     name = await _name(survey, options)
     describe = partial(survey.admin.describe_configs, _kind(options.kind), name, keys=options.keys)
     if options.kind.startswith("broker") and name:
-        found = await survey.answer(lambda ms: describe(timeout_ms=ms), int(name))
+        found = await survey.request(lambda ms: describe(timeout_ms=ms), int(name))
     else:
         found = await describe()
     entries = [
@@ -98,7 +97,7 @@ async def _alter(survey: Survey, options: Namespace) -> None:
             changes[key] = (operation, value)
     changes |= dict.fromkeys(options.delete)
     if not changes:
-        raise UsageError("nothing to change: --set, --delete, --append or --subtract")
+        raise UsageError("nothing to change; specify --set, --delete, --append or --subtract")
     name = await _name(survey, options)
     await survey.admin.alter_configs(
         _kind(options.kind), name, changes, validate_only=options.validate_only
@@ -114,12 +113,14 @@ def _kind(word: str) -> ResourceType:
 async def _name(survey: Survey, options: Namespace) -> str:
     name = str(options.name)
     if not name and options.kind != "broker":
-        raise UsageError(f"which {options.kind}?")
+        raise UsageError(f"specify the NAME of the {options.kind}")
     if options.kind.startswith("broker") and name:
         if not name.isdecimal():
-            raise UsageError(f"brokers have numbers, not {name!r}")
+            raise UsageError(f"a broker id must be a number, not {name!r}")
         if (await require_broker(survey, int(name))).is_fenced:
-            raise ToolError(f"broker {name} is down, and only it can answer for its configs")
+            raise ToolError(
+                f"broker {name} is down, and its configs are only available while it is running"
+            )
     return name
 
 

@@ -1,4 +1,4 @@
-"""`-o` of `consume`: words for offsets, and what they mean in a partition."""
+"""Parses the `-o` option of `minikafka consume` and resolves it to offsets in each partition."""
 
 from __future__ import annotations
 
@@ -29,7 +29,11 @@ _WORDS: Final = {
 
 
 class Range(NamedTuple):
-    """Where to start: a word, an offset (negative: from the end), or a time; where to stop."""
+    """The range of records to consume.
+
+    The start is a keyword such as "beginning", an offset, or a timestamp. A negative offset counts
+    records from the end. `until_ms` is the timestamp at which to stop.
+    """
 
     word: str | None = None
     offset: int | None = None
@@ -37,19 +41,22 @@ class Range(NamedTuple):
     until_ms: int | None = None
 
     @property
-    def is_said(self) -> bool:
-        """Whether a start was given."""
+    def has_start(self) -> bool:
+        """Whether the user specified a start position."""
         return (self.word, self.offset, self.from_ms) != (None, None, None)
 
 
 def parse_range(words: Iterable[str]) -> Range:
-    """All words of `-o` together. UsageError."""
+    """Combine all values of the `-o` option into one range.
+
+    Raises UsageError for invalid values.
+    """
     found = Range()
     for word in words:
         if word.startswith("e@") and found.until_ms is None:
             found = found._replace(until_ms=time_ms(word[2:], f"-o {word}"))
-        elif found.is_said:
-            raise UsageError(f"-o {word}: there is a start already")
+        elif found.has_start:
+            raise UsageError(f"-o {word}: a start position was already given")
         elif word in _WORDS:
             found = found._replace(word=_WORDS[word])
         elif word.startswith(("s@", "@")):
@@ -58,26 +65,33 @@ def parse_range(words: Iterable[str]) -> Range:
             found = found._replace(offset=int(word))
         else:
             raise UsageError(
-                f"-o {word}: beginning, end, stored, N, -N, s@MS or e@MS; -e ends at the end"
+                f"invalid -o {word}: expected beginning, end, stored, N, -N, s@TIME or e@TIME (to "
+                "stop at the end of the log, use -e)"
             )
     return found
 
 
 async def log_ranges(
-    survey: Survey, places: Iterable[TopicPartition], *, read_committed: bool
+    survey: Survey, topic_partitions: Iterable[TopicPartition], *, read_committed: bool
 ) -> dict[TopicPartition, range]:
-    """The offsets that can be read now, of the partitions whose leaders tell."""
-    first = await offsets_at(survey, places, EARLIEST)
+    """Return the range of readable offsets for each partition whose leader responds."""
+    first = await offsets_at(survey, topic_partitions, EARLIEST)
     ends = await offsets_at(survey, first, LATEST, read_committed=read_committed)
-    return {place: range(first[place].offset, end.offset) for place, end in ends.items()}
+    return {
+        topic_partition: range(first[topic_partition].offset, end.offset)
+        for topic_partition, end in ends.items()
+    }
 
 
 async def starts(
     survey: Survey, consumer: Consumer, logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:
-    """The first offset to read in each log, but for `-N`. `reset`: earliest or latest."""
-    first = {place: log.start for place, log in logs.items()}
-    end = {place: log.stop for place, log in logs.items()}
+    """Return the first offset to read in each partition. This function does not handle `-o -N`.
+
+    `reset` is "earliest" or "latest" and applies to partitions without a committed offset.
+    """
+    first = {topic_partition: log.start for topic_partition, log in logs.items()}
+    end = {topic_partition: log.stop for topic_partition, log in logs.items()}
     if wanted.word == STORED and logs:
         return (first if reset == "earliest" else end) | await consumer.committed(logs)
     if wanted.from_ms is not None:
@@ -88,15 +102,20 @@ async def starts(
 
 
 async def stops(survey: Survey, logs: Logs, wanted: Range) -> dict[TopicPartition, int]:
-    """The first offset not to read in each log: where it ends now, or the time of `e@`."""
+    """Return the offset at which to stop reading each partition.
+
+    This is the current end of the log, or the first offset at or after the time given with `-o e@`.
+    """
     if wanted.until_ms is None:
-        return {place: log.stop for place, log in logs.items()}
+        return {topic_partition: log.stop for topic_partition, log in logs.items()}
     return await _at_time(survey, logs, wanted.until_ms)
 
 
 async def _at_time(survey: Survey, logs: Logs, time_ms: int) -> dict[TopicPartition, int]:
     found = await offsets_at(survey, logs, time_ms)
     return {
-        place: logs[place].stop if each.offset < 0 else min(each.offset, logs[place].stop)
-        for place, each in found.items()
+        topic_partition: logs[topic_partition].stop
+        if each.offset < 0
+        else min(each.offset, logs[topic_partition].stop)
+        for topic_partition, each in found.items()
     }

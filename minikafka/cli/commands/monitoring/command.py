@@ -1,4 +1,6 @@
-"""`minikafka monitoring`: copies the files of `server.metrics`, with the nodes' addresses."""
+"""Implements `minikafka monitoring`, which copies the Prometheus and Grafana files from
+`minikafka.server.metrics` and fills in the addresses of the nodes.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +18,13 @@ _SHIPPED_TARGETS: Final = '["127.0.0.1:9404"]'
 
 
 def run(options: Namespace) -> int:
-    """Write the files, and print their paths."""
+    """Write the monitoring files and print their paths."""
     directory = Path(options.directory)
     for target in options.targets:
         if not re.fullmatch(r"[^\s/,]+:\d+", target):
-            raise UsageError(f"a node is named as HOST:PORT, not {target!r}")
+            raise UsageError(f"a node's address must be HOST:PORT, not {target!r}")
     if there := [name for name in _NAMES if (directory / name).exists()]:
-        raise ToolError(f"{directory} has {', '.join(there)} already; nothing was written")
+        raise ToolError(f"{directory} already contains {', '.join(there)}; nothing was written")
     directory.mkdir(parents=True, exist_ok=True)
     for name in _NAMES:
         text = (files("minikafka.server.metrics") / "files" / name).read_text(encoding="utf-8")

@@ -1,4 +1,4 @@
-"""Moves of replicas before the operator's eyes: their plan, their start, their progress."""
+"""Prints, starts and monitors partition reassignments for the command line."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from minikafka.cli.notation.partition_files import partitions_document
-from minikafka.cli.terminal.output import joined, print_table, tell
+from minikafka.cli.terminal.output import joined, print_message, print_table
 from minikafka.cli.terminal.progress import size_text
 from minikafka.operations import Survey
 from minikafka.operations.reassignments import Move, await_moves, move_progress, start_moves
@@ -18,26 +18,34 @@ from minikafka_client import ClientError, TopicPartition
 
 
 def plan_json(moves: Collection[Move]) -> dict[str, Any]:
-    """The plan as Kafka's tool reads it, which passes over the `before` of each partition."""
-    document = partitions_document("replicas", {move.place: move.after for move in moves})
+    """Return a reassignment plan in the JSON format of kafka-reassign-partitions.
+
+    Each partition has an additional `before` field, which Kafka's tool ignores.
+    """
+    document = partitions_document("replicas", {move.topic_partition: move.after for move in moves})
     for entry, move in zip(document["partitions"], moves, strict=True):
         entry["before"] = move.before
     return document
 
 
 def print_plan(moves: Collection[Move]) -> None:
-    """The plan as a table."""
+    """Print a reassignment plan as a table."""
     print_table(
-        ("topic", "partition", "before", "after", "copied to"),
-        [(*m.place, joined(m.before), joined(m.after), joined(m.adding) or None) for m in moves],
+        ("topic", "partition", "before", "after", "new replicas"),
+        [
+            (*m.topic_partition, joined(m.before), joined(m.after), joined(m.adding) or None)
+            for m in moves
+        ],
     )
 
 
 async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
-    """`3 partitions: 2 replicas are copied (1.5 MiB), 2 are deleted`."""
+    """Summarize a plan, as in "3 partitions: 2 replicas to copy (1.5 MiB), 2 to delete"."""
     copied = sum(len(move.adding) for move in moves)
     deleted = copied + sum(len(move.before) - len(move.after) for move in moves)
-    size_bytes = sum(each.total_bytes for each in await move_progress(survey.aside(), moves))
+    size_bytes = sum(
+        each.total_bytes for each in await move_progress(survey.for_optional_data(), moves)
+    )
     return (
         f"{counted(len(moves), 'partition')}: {counted(copied, 'replica')} to copy "
         f"({size_text(size_bytes)}), {deleted:,} to delete"
@@ -45,7 +53,10 @@ async def plan_summary(survey: Survey, moves: Collection[Move]) -> str:
 
 
 async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -> None:
-    """Throttle the moves if that is asked for, and start them. Raises ClientError."""
+    """Set the replication throttle, if one is given, and start the reassignments.
+
+    If a request fails, remove the throttle again and raise ClientError.
+    """
     if throttle is None:
         await start_moves(survey, moves)
         return
@@ -53,51 +64,66 @@ async def start(survey: Survey, moves: Collection[Move], throttle: int | None) -
         await set_throttle(survey, moves, throttle)
         await start_moves(survey, moves)
     except (ClientError, asyncio.CancelledError):
-        await unthrottle(survey, [move.place for move in moves], moves)
+        await unthrottle(survey, [move.topic_partition for move in moves], moves)
         raise
 
 
 async def finish(
-    survey: Survey, moves: Collection[Move], places: Iterable[TopicPartition], throttle: int | None
+    survey: Survey,
+    moves: Collection[Move],
+    topic_partitions: Iterable[TopicPartition],
+    throttle: int | None,
 ) -> None:
-    """Wait for the moves, and free `places` of this throttle or of an earlier run's."""
+    """Wait for the reassignments to finish, then remove the throttle from the given partitions.
+
+    This also removes a throttle that an earlier run of the command left behind.
+    """
     if moves:
         await watch(survey, moves)
-    if throttle is None:  # who has set none need not have the right to look for one
-        await unthrottle(survey.aside(), places)
+    # A user who set no throttle may lack permission to read configs, so failures are ignored.
+    if throttle is None:
+        await unthrottle(survey.for_optional_data(), topic_partitions)
     else:
-        await unthrottle(survey, places, moves)
+        await unthrottle(survey, topic_partitions, moves)
 
 
 async def unthrottle(
-    survey: Survey, places: Iterable[TopicPartition] | None = None, throttled: Collection[Move] = ()
+    survey: Survey,
+    topic_partitions: Iterable[TopicPartition] | None = None,
+    throttled: Collection[Move] = (),
 ) -> None:
-    """`remove_throttles`, and tell what stays."""
-    for line in await remove_throttles(survey, None if places is None else set(places), throttled):
-        tell(line)
+    """Remove replication throttles, and print a note about each throttle that remains."""
+    for line in await remove_throttles(
+        survey, None if topic_partitions is None else set(topic_partitions), throttled
+    ):
+        print_message(line)
 
 
 async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
-    """Wait for the moves, with progress on a terminal. Returns those that wait for a broker."""
+    """Wait for the reassignments to finish, showing progress if stderr is a terminal.
+
+    Return the reassignments that cannot finish because a broker is down.
+    """
     is_shown = sys.stderr.isatty()
 
     async def show(left: list[Move]) -> None:
         if is_shown:
-            progress = await move_progress(survey.aside(), left) if left else []
+            progress = await move_progress(survey.for_optional_data(), left) if left else []
             missing = sum(each.total_bytes - each.copied_bytes for each in progress)
             done = f"{len(moves) - len(left):,} of {counted(len(moves), 'partition')} moved"
-            sys.stderr.write(f"\r{done}, {size_text(missing)} to go\x1b[K")
+            sys.stderr.write(f"\r{done}, {size_text(missing)} remaining\x1b[K")
             sys.stderr.flush()
 
     left = list(moves)
     try:
-        left = await await_moves(survey, [move.place for move in moves], show)
+        left = await await_moves(survey, [move.topic_partition for move in moves], show)
     finally:
         if is_shown:
             sys.stderr.write("\n")
         if left:
-            tell(
-                "The moves go on: `minikafka partitions moves --wait` waits for them and removes "
-                "their throttle, `minikafka partitions cancel` takes them back."
+            print_message(
+                "The reassignments are still running. Run `minikafka partitions moves --wait` to "
+                "wait for them and remove their throttle, or `minikafka partitions cancel` to "
+                "cancel them."
             )
     return left

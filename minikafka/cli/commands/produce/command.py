@@ -1,4 +1,7 @@
-"""`minikafka produce`: records from stdin. Ends with 0 when every one of them is acknowledged."""
+"""Implements `minikafka produce`, which sends records read from stdin.
+
+The command exits with status 0 only if every record was acknowledged.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import OK, ToolError, UsageError
 from minikafka.cli.notation.escapes import unescape
 from minikafka.cli.notation.record_format import compile_input, parse_header
-from minikafka.cli.terminal.output import tell
+from minikafka.cli.terminal.output import print_message
 from minikafka.cli.terminal.progress import Progress
 from minikafka.cli.terminal.standard_input import split_input
 from minikafka.records.json_records import Line, parse_record
@@ -23,22 +26,21 @@ from minikafka_client import BufferFull, ClientError, Producer
 
 Parse = Callable[[bytes], Line]
 
-_AT_THE_END_MS: Final = 5_000
-"""How long the last records may take after a signal."""
+_FLUSH_TIMEOUT_MS: Final = 5_000
+"""How long to wait for buffered records to be sent after the process receives a signal."""
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 def run(options: Namespace) -> int:
-    """Check the options, then produce."""
     if options.topic is None and not options.json:
-        raise UsageError("which TOPIC? (only --json can name it line by line)")
+        raise UsageError("specify a TOPIC; it may only be omitted with --json")
     if options.topic is None and options.copy:
-        raise UsageError("--copy: to which TOPIC?")
+        raise UsageError("--copy requires a TOPIC")
     return run_async(_Production(options).run())
 
 
 class _Production:
-    """One run: how lines become records, and what went wrong first."""
+    """The state of one run of `minikafka produce`, including the first delivery failure."""
 
     def __init__(self, options: Namespace) -> None:
         self._options = options
@@ -55,7 +57,9 @@ class _Production:
         self._warned: set[str] = set()
 
     async def run(self) -> int:
-        """Produce until the end of stdin. ToolError at the first line or batch that fails."""
+        """Send records until the end of stdin. Stop with an error at the first invalid line or
+        failed batch.
+        """
         progress = Progress(shown=not self._options.quiet)
         bootstrap = self._arguments.pop("bootstrap", self._options.bootstrap_server)
         client = Producer(bootstrap, on_failure=self._failed, **self._arguments)
@@ -69,7 +73,7 @@ class _Production:
                 await producer.flush()
                 raise
             except asyncio.CancelledError:
-                await producer.flush(_AT_THE_END_MS)
+                await producer.flush(_FLUSH_TIMEOUT_MS)
                 raise
             await producer.flush()
         progress.end()
@@ -95,22 +99,25 @@ class _Production:
                 return
 
     def _warn_of_editors(self, parts: list[bytes], *, is_first: bool) -> None:
-        """What editors add to a text is written like all else: records may be any bytes."""
+        """Warn if the input contains a byte-order mark or carriage returns, which text editors add.
+
+        These bytes are still sent, because a record may contain arbitrary bytes.
+        """
         if is_first and parts[0].startswith(_BYTE_ORDER_MARKS):
             self._warn(
-                "the input begins with a byte-order mark (BOM), which goes into the first record; "
-                "save it as UTF-8 without one"
+                "the input starts with a byte-order mark (BOM), which becomes part of the first "
+                "record; save the file as UTF-8 without a BOM"
             )
         if self._delimiter.endswith(b"\n") and b"\r\n" in b"\n".join([*parts, b""]):
             self._warn(
-                r"lines end with a carriage return (CR), which goes into the records; "
-                r"-D '\r\n' leaves it out"
+                "lines end with a carriage return (CR), which becomes part of each record; use "
+                "-D '\\r\\n' to remove it"
             )
 
     def _warn(self, text: str) -> None:
         if text not in self._warned:
             self._warned.add(text)
-            tell(f"minikafka produce: warning: {text}")
+            print_message(f"minikafka produce: warning: {text}")
 
     def _record(self, part: bytes) -> Line:
         self._line += 1
@@ -129,9 +136,12 @@ class _Production:
         given, named = self._options.topic, line.topic or self._options.topic
         topic = given if given is not None and (line.is_copy or self._options.copy) else named
         if given not in (None, topic):
-            self._warn(f"lines that name a topic go there, not to {given}; --copy changes that")
+            self._warn(
+                f"lines that name a topic are sent to that topic, not to {given}; use --copy to "
+                f"send them all to {given}"
+            )
         if topic is None:
-            raise ToolError(f"record {self._line}: no topic, and no TOPIC was given")
+            raise ToolError(f"record {self._line} does not name a topic, and no TOPIC was given")
         count = self._partitions.get(topic) or await self._find(producer, topic)
         partition = line.partition
         is_elsewhere = topic != named and (
@@ -157,7 +167,7 @@ class _Production:
             post()
 
     async def _send_values(self, producer: Producer, values: list[bytes]) -> None:
-        """As `_send`, for lines that are values and nothing else."""
+        """Send lines that contain only a value. This is a faster special case of `_send`."""
         post, topic = producer.post, self._options.topic
         for value in values:
             try:
@@ -167,7 +177,7 @@ class _Production:
                 post(topic, value)
 
     async def _find(self, producer: Producer, topic: str) -> int:
-        """How many partitions the topic has, before anything is sent to it."""
+        """Look up the number of partitions of a topic, cache it and return it."""
         found = await producer.partitions(topic, self._max_block_ms)
         self._partitions[topic] = len(found)
         return len(found)
@@ -189,19 +199,19 @@ def _arguments(options: Namespace) -> Arguments:
 
 
 def _parser(options: Namespace) -> tuple[Parse, bytes]:
-    """(parser of one record, delimiter between records)"""
+    """Return the function that parses one record, and the delimiter between records."""
     if options.format is not None:
         return compile_input(options.format)
     delimiter = unescape(options.delimiter)
     if not delimiter:
-        raise UsageError("-D: an empty text parts nothing")
+        raise UsageError("the delimiter of -D must not be empty")
     if options.json:
         return parse_record, delimiter
     if options.key_delimiter is None:
         return Line, delimiter
     between = unescape(options.key_delimiter)
     if not between:
-        raise UsageError("-K: an empty text parts nothing")
+        raise UsageError("the delimiter of -K must not be empty")
 
     def split(part: bytes) -> Line:
         key, found, value = part.partition(between)

@@ -1,7 +1,7 @@
-"""`minikafka storage`: format the directories of a node, as Kafka's kafka-storage does.
+"""Implements `minikafka storage`, which formats a node's directories as kafka-storage does.
 
-Both brokers start on what either tool has formatted. A node that decides alone needs none of this
-here: minikafka formats empty directories itself when it starts.
+Both minikafka and Apache Kafka can start on directories that either tool formatted. A single-node
+minikafka cluster does not need this command, because the node formats empty directories at startup.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from minikafka.cli.commands.storage.feature_lookup import feature_dependencies, version_mapping
-from minikafka.cli.commands.storage.first_credentials import first_credentials
-from minikafka.cli.commands.storage.first_features import check_kraft_version, first_levels
+from minikafka.cli.commands.storage.initial_credentials import initial_credentials
+from minikafka.cli.commands.storage.initial_features import check_kraft_version, initial_levels
 from minikafka.cli.commands.storage.releases import release_name
 from minikafka.cli.commands.storage.repair import repair
 from minikafka.cli.exits import FAILED, OK, ToolError, UsageError
@@ -60,7 +60,6 @@ _VOTERS_UNKNOWN: Final = (
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "random-uuid":
         sys.stdout.write(uuid_text(random_uuid(random_source())) + "\n")
         return OK
@@ -80,7 +79,7 @@ def run(options: Namespace) -> int:
 
 def _paths_to_repair(options: Namespace) -> list[str]:
     if bool(options.paths) == bool(options.config):
-        raise UsageError("name either directories or the node's server.properties (-c)")
+        raise UsageError("specify either directories or the node's server.properties (-c)")
     return list(options.paths or _settings(options.config).log_dirs)
 
 
@@ -100,7 +99,7 @@ def _settings(path: str) -> BrokerSettings:
 
 
 def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
-    """(that of the metadata log, all of them)."""
+    """Return the metadata log directory and the list of all the node's directories."""
     metadata = settings.metadata_log_dir or settings.log_dirs[0]
     return metadata, list(dict.fromkeys((*settings.log_dirs, metadata)))
 
@@ -110,14 +109,14 @@ def _directories(settings: BrokerSettings) -> tuple[str, list[str]]:
 
 def _format(settings: BrokerSettings, options: Namespace) -> int:
     if not options.cluster_id.strip() or "\n" in options.cluster_id:
-        raise UsageError("--cluster-id: an empty text names no cluster")
-    levels = first_levels(options.release_version, options.features)
+        raise UsageError("--cluster-id must be a non-empty, single-line id")
+    levels = initial_levels(options.release_version, options.features)
     dynamic = options.standalone or options.initial_controllers or options.no_initial_controllers
     _check_quorum(settings, options)
     check_kraft_version(levels, dynamic=bool(dynamic))
-    first = _Beginning(
+    first = _InitialMetadata(
         levels,
-        first_credentials(options.credentials, levels[METADATA_VERSION], random_source()),
+        initial_credentials(options.credentials, levels[METADATA_VERSION], random_source()),
         _initial_voters(settings, options.initial_controllers),
     )
     disk = LocalDisk()
@@ -127,8 +126,8 @@ def _format(settings: BrokerSettings, options: Namespace) -> int:
         disk.close()
 
 
-class _Beginning(NamedTuple):
-    """The first metadata of a cluster, by the options."""
+class _InitialMetadata(NamedTuple):
+    """The initial metadata of a new cluster, as given by the command-line options."""
 
     levels: dict[str, int]
     credentials: list[UserScramCredentialRecord]
@@ -140,14 +139,14 @@ class _Beginning(NamedTuple):
         return [*features, *self.credentials]
 
     def __str__(self) -> str:
-        """Without the SCRAM keys."""
+        """Describe the features and users, without revealing the SCRAM keys."""
         shown = [f"{name}={level}" for name, level in self.levels.items()]
         shown += [f"{SCRAM_BY_NUMBER[c.mechanism].name} of {c.name}" for c in self.credentials]
         return ", ".join(shown)
 
 
 def _format_directories(
-    settings: BrokerSettings, options: Namespace, first: _Beginning, disk: LocalDisk
+    settings: BrokerSettings, options: Namespace, first: _InitialMetadata, disk: LocalDisk
 ) -> int:
     metadata_directory, paths = _directories(settings)
     fresh = [path for path in paths if not _is_formatted(settings, options, disk, path)]
@@ -173,8 +172,10 @@ def _format_directories(
 
 
 def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk, path: str) -> bool:
-    """Whether this directory is formatted. ToolError unless `--ignore-formatted`, or if it belongs
-    to another cluster or node.
+    """Return whether the directory is already formatted.
+
+    Raises ToolError if the directory belongs to another cluster or node, or if it is formatted and
+    `--ignore-formatted` was not given.
     """
     meta = LogDirectory.read_meta(disk, path)
     if meta is None:
@@ -196,7 +197,9 @@ def _is_formatted(settings: BrokerSettings, options: Namespace, disk: LocalDisk,
 
 
 def _check_quorum(settings: BrokerSettings, options: Namespace) -> None:
-    """How voters are found must fit the settings of this node."""
+    """Raise ToolError if the options for static or dynamic voters contradict the node's
+    settings.
+    """
     if settings.controller_quorum_voters:
         if options.standalone or options.initial_controllers:
             raise ToolError(_VOTERS_KNOWN)
@@ -208,7 +211,7 @@ def _check_quorum(settings: BrokerSettings, options: Namespace) -> None:
 
 
 def _initial_voters(settings: BrokerSettings, words: str | None) -> VoterSet | None:
-    """Those of `--initial-controllers`; UsageError, before anything is written."""
+    """Parse the value of `--initial-controllers`. Raises UsageError if the value is invalid."""
     if words is None:
         return None
     listener = settings.controller_listener_names[0]
@@ -222,12 +225,14 @@ def _initial_voters(settings: BrokerSettings, words: str | None) -> VoterSet | N
 
 
 def _voter(word: str, listener: str) -> Voter:
-    """`id@host:port:directory-id`."""
+    """Parse a voter in the form `id@host:port:directory-id`."""
     node_id, at, rest = word.strip().partition("@")
     address, _, directory = rest.rpartition(":")
     endpoint = parse_host_and_port(address)
     if not at or not node_id.isdecimal() or endpoint is None:
-        raise UsageError(f"--initial-controllers {word}: id@host:port:directory-id")
+        raise UsageError(
+            f"invalid --initial-controllers entry {word}: expected id@host:port:directory-id"
+        )
     try:
         directory_id = parse_uuid(directory)
     except ValueError as error:
@@ -236,7 +241,7 @@ def _voter(word: str, listener: str) -> Voter:
 
 
 def _own_directory(settings: BrokerSettings, voters: VoterSet | None) -> UUID | None:
-    """The id that the other voters know this node's directory by."""
+    """Return this node's directory id from the voter set, or None if the node is not a voter."""
     for voter in voters or ():
         if voter.node_id == settings.node_id:
             return voter.directory_id
@@ -274,8 +279,8 @@ def _info(settings: BrokerSettings, *, as_json: bool) -> int:
             first = meta
         elif (meta.cluster_id, meta.node_id) != (first.cluster_id, first.node_id):
             problems.append(
-                f"{path} belongs to node {meta.node_id} of cluster {meta.cluster_id}, "
-                f"{found[0]} to node {first.node_id} of cluster {first.cluster_id}."
+                f"{path} belongs to node {meta.node_id} of cluster {meta.cluster_id}, but "
+                f"{found[0]} belongs to node {first.node_id} of cluster {first.cluster_id}."
             )
     disk.close()
     values = None if first is None else _values(first)

@@ -1,4 +1,6 @@
-"""`minikafka storage repair`: finds broken batches in the logs of a stopped node and skips them."""
+"""Implements `minikafka storage repair`, which finds and skips corrupt batches in the logs of a
+stopped node.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 from minikafka.cli.exits import FAILED, OK, ToolError
+from minikafka.cli.terminal.confirmation import ask_yes_no, is_interactive
 from minikafka.cli.terminal.output import print_json
-from minikafka.cli.terminal.question import is_agreed, is_somebody_there
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.disk import Disk
 from minikafka.runtime.local_disk import LocalDisk
@@ -31,9 +33,10 @@ _Found = tuple[FoundPartition, LogRepair, list[Loss]]
 
 
 def repair(paths: Sequence[str], options: Namespace) -> int:
-    """`paths` are log directories, or partitions in them. 1 if damage is left.
+    """Repair the given log directories or partition directories.
 
-    ToolError, LogDirectoryError, OSError.
+    Return exit status 1 if any damage remains. Raises ToolError, LogDirectoryError or OSError if a
+    directory cannot be used.
     """
     with ExitStack() as stack:
         disk = stack.enter_context(closing(LocalDisk()))
@@ -42,12 +45,12 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
             try:
                 stack.callback(disk.lock(f"{log_directory}/{LOCK_FILE}").release)
             except BlockingIOError:
-                raise ToolError(f"{log_directory} is in use: stop its node first") from None
+                raise ToolError(f"{log_directory} is in use; stop the node first") from None
             found += _examine(disk, log_directory, names)
         losses = [_describe(partition, loss) for partition, _, own in found for loss in own]
-        told = sys.stderr if options.json else sys.stdout
-        told.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
-        told.flush()
+        output = sys.stderr if options.json else sys.stdout
+        output.writelines(f"{line}\n" for loss in losses for line in _lines(loss))
+        output.flush()
         is_repaired = bool(losses) and not options.dry_run and _is_wanted(options)
         if is_repaired:
             wall_ms = WallClock().now_ms()
@@ -57,39 +60,42 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
     if options.json:
         print_json({"partitions": len(found), "losses": losses, "repaired": is_repaired})
     elif is_repaired:
-        sys.stdout.write("Skipped. The damaged bytes are kept in:\n")
+        sys.stdout.write("The corrupt batches were skipped. The damaged bytes are kept in:\n")
         sys.stdout.writelines(f"  {loss['keptIn']}\n" for loss in losses)
     else:
-        nothing = f"Nothing is damaged; partitions read: {len(found)}."
+        nothing = f"No damage was found. Partitions checked: {len(found)}."
         sys.stdout.write("Nothing was changed.\n" if losses else f"{nothing}\n")
     return OK if is_repaired or not losses else FAILED
 
 
 def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
-    """The names of the wanted partitions' folders in each; the name "" stands for all."""
+    """Group the paths by log directory and return the selected partition directory names in each.
+
+    An empty name selects all partitions of the log directory.
+    """
     wanted: dict[str, set[str]] = {}
     for path in (Path(each).resolve(strict=True) for each in paths):
         if path.name.startswith(f"{METADATA_TOPIC}-"):
             raise ToolError(
-                f"{path}: no record of the metadata can be skipped; see docs/durability.md"
+                f"{path}: records of the metadata log cannot be skipped; see docs/durability.md"
             )
         if (path / META_PROPERTIES).exists():
             wanted.setdefault(str(path), set()).add("")
         elif (path.parent / META_PROPERTIES).exists():
             wanted.setdefault(str(path.parent), set()).add(path.name)
         else:
-            raise ToolError(f"{path} is neither a log directory nor a partition in one")
+            raise ToolError(f"{path} is neither a log directory nor a partition directory")
     return wanted
 
 
 def _examine(disk: Disk, log_directory: str, names: set[str]) -> Iterator[_Found]:
     was_clean = disk.exists(f"{log_directory}/{CLEAN_SHUTDOWN}")
-    # A clean stop leaves each recovery point at the end of its log.
+    # After a clean shutdown, each recovery point is the end offset of its log.
     ends = OffsetCheckpoint(disk, log_directory, RECOVERY_POINTS).offsets if was_clean else {}
     found, _, _ = scan_partitions(disk, log_directory, was_clean=was_clean)
     partitions = {Path(partition.path).name: partition for partition in found}
     if unknown := names - {"", *partitions}:
-        raise ToolError(f"{log_directory}/{min(unknown)} is not the folder of a partition")
+        raise ToolError(f"{log_directory}/{min(unknown)} is not a partition directory")
     for name, partition in partitions.items():
         if names & {"", name}:
             log = LogRepair(disk, partition.path, ends.get((partition.topic, partition.partition)))
@@ -116,12 +122,15 @@ def _describe(partition: FoundPartition, loss: Loss) -> dict[str, Any]:
 def _lines(loss: dict[str, Any]) -> Iterator[str]:
     lost = "offsets {firstOffset} to {lastOffset} are" if loss["offsets"] else "no offset is"
     yield f"{{topic}}-{{partition}}: {lost} lost".format_map(loss)
-    yield "  {file}: {size} bytes from byte {position} on: {reason}".format_map(loss)
+    yield "  {file}: {size} bytes starting at byte {position}: {reason}".format_map(loss)
     for producer in loss["openProducers"]:
-        yield f"  producer {producer} had a transaction open; if its commit was here, it may hang"
+        yield (
+            f"  producer {producer} had an open transaction, which may hang if its commit marker "
+            "was in the damaged bytes"
+        )
 
 
 def _is_wanted(options: Namespace) -> bool:
-    if options.yes or not is_somebody_there():
+    if options.yes or not is_interactive():
         return True
-    return asyncio.run(is_agreed("Skip these offsets for good?"))
+    return asyncio.run(ask_yes_no("Skip these offsets permanently?"))

@@ -1,4 +1,4 @@
-"""`minikafka topics`."""
+"""Implements the actions of `minikafka topics`, except for `delete-records`."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from minikafka.cli.commands.topics.records import delete_records
 from minikafka.cli.connecting.administration import SurveyAction, key_values, run_survey
 from minikafka.cli.connecting.client_configs import ADMIN
 from minikafka.cli.connecting.client_security import is_security_key
-from minikafka.cli.connecting.naming import among, matching, topics_named
+from minikafka.cli.connecting.selection import matching, select_names, select_topics
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.cli.notation.times import time_ms
+from minikafka.cli.terminal.confirmation import confirm
 from minikafka.cli.terminal.output import joined, print_json, print_rows, print_table
 from minikafka.cli.terminal.progress import size_text
-from minikafka.cli.terminal.question import confirm
 from minikafka.operations import (
     Survey,
     describe_topics,
@@ -44,9 +44,9 @@ _TIMES: Final = {"earliest": EARLIEST, "latest": LATEST, "max-timestamp": MAX_TI
 
 
 def run(options: Namespace) -> int:
-    """Run the action."""
     if options.action == "create":
-        # `--config` is kafka-topics' word for a config of the topic.
+        # kafka-topics uses `--config` for topic configs, so treat keys that are not client settings
+        # as topic configs.
         ours = [
             word
             for word in options.configs
@@ -59,7 +59,7 @@ def run(options: Namespace) -> int:
 
 async def _list(survey: Survey, options: Namespace) -> None:
     there = await survey.admin.list_topics(internal=options.internal, timeout_ms=survey.timeout_ms)
-    names = among(there, options.topics, regex=options.regex)
+    names = select_names(there, options.topics, regex=options.regex)
     if options.json:
         print_json(names)
     else:
@@ -67,7 +67,7 @@ async def _list(survey: Survey, options: Namespace) -> None:
 
 
 async def _describe(survey: Survey, options: Namespace) -> None:
-    names = await topics_named(survey, options.topics, regex=options.regex)
+    names = await select_topics(survey, options.topics, regex=options.regex)
     found = await describe_topics(survey, names)
     configs = await survey.each(found, "configs of {}".format, partial(_changed_configs, survey))
     if options.json:
@@ -163,7 +163,9 @@ def _assignments(text: str | None) -> dict[int, list[int]] | None:
     try:
         lists = [[int(number) for number in each.split(":")] for each in text.split(",")]
     except ValueError:
-        raise UsageError(f"--replica-assignment {text}: broker ids, as in 0:1,1:2") from None
+        raise UsageError(
+            f"invalid --replica-assignment {text}: expected broker ids such as 0:1,1:2"
+        ) from None
     return dict(enumerate(lists))
 
 
@@ -172,9 +174,12 @@ async def _delete(survey: Survey, options: Namespace) -> None:
     if options.regex and options.if_exists:
         names = matching(await admin.list_topics(), names)
     elif options.regex:
-        names = await topics_named(survey, names, regex=True)
+        names = await select_topics(survey, names, regex=True)
     if options.regex and names:
-        what = f"This deletes {counted(len(names), 'topic')} and all records: {', '.join(names)}."
+        what = (
+            f"This deletes {counted(len(names), 'topic')}, including all records: "
+            f"{', '.join(names)}."
+        )
         await confirm(what, yes=options.yes)
     deleted, failures = [], []
     for name in names:
@@ -201,14 +206,20 @@ async def _alter(survey: Survey, options: Namespace) -> None:
 async def _offsets(survey: Survey, options: Namespace) -> None:
     time = options.time
     stamp = _TIMES[time] if time in _TIMES else time_ms(time, "--time")
-    names = await topics_named(survey, options.topics, regex=options.regex)
-    places = partitions_of(await describe_topics(survey, names))
-    found = await offsets_at(survey, places, stamp)
+    names = await select_topics(survey, options.topics, regex=options.regex)
+    topic_partitions = partitions_of(await describe_topics(survey, names))
+    found = await offsets_at(survey, topic_partitions, stamp)
     rows = []
-    for place in places:
-        offset, timestamp_ms = found[place][:2] if place in found else (None, None)
+    for topic_partition in topic_partitions:
+        offset, timestamp_ms = (
+            found[topic_partition][:2] if topic_partition in found else (None, None)
+        )
         rows.append(
-            (*place, offset, None if timestamp_ms == -1 and not options.json else timestamp_ms)
+            (
+                *topic_partition,
+                offset,
+                None if timestamp_ms == -1 and not options.json else timestamp_ms,
+            )
         )
     titles = ("topic", "partition", "offset", "timestamp")
     print_rows(dict(zip(titles, titles, strict=True)), rows, as_json=options.json)
@@ -217,8 +228,8 @@ async def _offsets(survey: Survey, options: Namespace) -> None:
 async def _sizes(survey: Survey, options: Namespace) -> None:
     sizes = {size.topic: size for size in topic_sizes(await log_dirs(survey))}
     if not options.regex:
-        await describe_topics(survey, options.topics)  # a name that is not there is a gap
-    rows = [sizes[name] for name in among(sizes, options.topics, regex=options.regex)]
+        await describe_topics(survey, options.topics)  # This call reports topics that do not exist.
+    rows = [sizes[name] for name in select_names(sizes, options.topics, regex=options.regex)]
     if options.json:
         names = ("topic", "size", "oneCopySize", "partitions", "replicas")
         print_json([dict(zip(names, row, strict=True)) for row in rows])

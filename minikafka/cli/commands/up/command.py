@@ -1,8 +1,8 @@
-"""`minikafka up`: a cluster on this machine, each broker a process of its own.
+"""Implements `minikafka up`, which runs a local cluster with one process per broker.
 
-What it lays out in the data directory is what an operator would: for each broker an own
-`broker-<id>.properties`, log directory `broker-<id>` and output `broker-<id>.log`, so that any of
-them can also be started alone with `minikafka-broker`.
+For each broker, the data directory contains a settings file `broker-<id>.properties`, a log
+directory `broker-<id>` and an output file `broker-<id>.log`. Any broker can therefore also be
+started separately with `minikafka-broker`.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ _PORTS: Final = (12_000, 32_000)
 _DEFAULT_PORTS: Final = range(9092, 10_000, 100)
 
 
-class Planned(NamedTuple):
-    """One broker: its id, and where its clients and the quorum reach it."""
+class PlannedBroker(NamedTuple):
+    """The node id and the ports of a broker that `minikafka up` will start."""
 
     node_id: int
     port: int
@@ -48,13 +48,16 @@ class Planned(NamedTuple):
 
 
 def run(options: Namespace) -> int:
-    """Start the brokers, look after them, and stop them on a signal."""
+    """Start the brokers, supervise them, and stop them when the process receives a signal."""
     security = security_of(options)
     options.faults |= security is not None
     _complete(options)
     if options.faults and options.data is not None:
         flag = "--faults" if security is None else "--security"
-        raise UsageError(f"{flag} does not go with --data: its data is temporary")
+        raise UsageError(
+            f"{flag} cannot be combined with --data, because a test cluster uses a temporary "
+            "directory"
+        )
     if options.http_port is not None and not options.faults:
         raise UsageError("--http-port needs --faults")
     is_temporary = (options.dev or options.faults) and options.data is None
@@ -74,13 +77,13 @@ def run(options: Namespace) -> int:
             has_console=options.console,
             console_port=options.console_port,
         )
-    with ExitStack() as until_the_end:
+    with ExitStack() as cleanup:
         directory = options.data or DATA_DIRECTORY
         if is_temporary:
-            directory = until_the_end.enter_context(TemporaryDirectory(prefix="minikafka-"))
-        place = Path(directory).absolute()
+            directory = cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
+        data_directory = Path(directory).absolute()
         brokers = with_metrics(plan(options.brokers, port), options)
-        lay_out(place, brokers, shared_settings(brokers, options))
+        prepare_directory(data_directory, brokers, shared_settings(brokers, options))
         for node_id, *_, metrics_port in brokers:
             if metrics_port is not None:
                 sys.stderr.write(
@@ -88,35 +91,43 @@ def run(options: Namespace) -> int:
                 )
         if options.console:
             bootstrap = ",".join(f"{HOST}:{broker.port}" for broker in brokers)
-            url = until_the_end.enter_context(running_console(bootstrap, options.console_port))
+            url = cleanup.enter_context(running_console(bootstrap, options.console_port))
             print(f"minikafka: the console is at {url}", flush=True)
-        return Supervisor([_command(place, broker) for broker in brokers], str(place)).run(parent)
+        return Supervisor(
+            [_command(data_directory, broker) for broker in brokers], str(data_directory)
+        ).run(parent)
 
 
 def _complete(options: Namespace) -> None:
-    """Fill in the defaults that depend on other options. Raises UsageError."""
+    """Fill in defaults that depend on other options. Raises UsageError for invalid combinations."""
     if options.brokers is None:
         options.brokers = 4 if options.faults and options.console else 3
     if options.brokers < 1:
-        raise UsageError(f"--brokers wants a number from 1 up, not {options.brokers}")
+        raise UsageError(f"--brokers must be at least 1, not {options.brokers}")
     if options.console_port is not None and not options.console:
         raise UsageError("--console-port needs --console")
     if options.console_port is None and options.port == 0:
         options.console_port = 0
 
 
-def plan(count: int, port: int) -> list[Planned]:
-    """Ids from 1; ports in a row from `port` on, or whatever is free for 0."""
+def plan(count: int, port: int) -> list[PlannedBroker]:
+    """Assign node ids from 1 and consecutive ports from `port`. If `port` is 0, use free ports."""
     if port == 0:
         free = _free_ports(2 * count)
-        return [Planned(n + 1, free[n], free[count + n]) for n in range(count)]
+        return [PlannedBroker(n + 1, free[n], free[count + n]) for n in range(count)]
     if not 0 < port <= 65_535 - _CONTROLLERS_ABOVE - count:
-        raise UsageError(f"--port {port}: from 1 to {65_535 - _CONTROLLERS_ABOVE - count}")
-    return [Planned(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
+        raise UsageError(
+            f"--port must be between 1 and {65_535 - _CONTROLLERS_ABOVE - count}, not {port}"
+        )
+    return [PlannedBroker(n + 1, port + n, port + _CONTROLLERS_ABOVE + n) for n in range(count)]
 
 
-def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
-    """With the ports of `--metrics-port`, or of its setting: in a row, or free ones for 0."""
+def with_metrics(brokers: list[PlannedBroker], options: Namespace) -> list[PlannedBroker]:
+    """Return the brokers with metrics ports assigned, if metrics are enabled.
+
+    The ports are consecutive from `--metrics-port` or the equivalent setting. If that is 0, free
+    ports are used.
+    """
     given, count = _overrides(options).get(_METRICS_PORT, ""), len(brokers)
     if not given.isdecimal():
         return brokers
@@ -128,19 +139,24 @@ def with_metrics(brokers: list[Planned], options: Namespace) -> list[Planned]:
 
 
 def default_port(count: int) -> int:
-    """Kafka's own port; the next of `_DEFAULT_PORTS` where something listens in the row from it."""
+    """Return the first broker's port: 9092, or the next default whose port range is entirely
+    free.
+    """
     for port in _DEFAULT_PORTS:
         wanted = [number for each in plan(count, port) for number in each[1:3]]
         taken = next((number for number in wanted if _is_taken(number)), None)
         if taken is None:
             return port
-        sys.stderr.write(f"minikafka up: somebody listens on port {taken} already\n")
-    raise ToolError(f"no row of free ports from {_DEFAULT_PORTS[0]} on: --port 0 takes any")
+        sys.stderr.write(f"minikafka up: port {taken} is already in use\n")
+    raise ToolError(
+        f"found no range of free ports starting at {_DEFAULT_PORTS[0]} or above; use --port 0 to "
+        "select any free ports"
+    )
 
 
 def _is_taken(port: int) -> bool:
     with socket.socket() as probe:
-        # As the broker does: connections that have ended do not count.
+        # Like the broker, ignore closed connections that are still in TIME_WAIT.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((HOST, port))
@@ -150,8 +166,9 @@ def _is_taken(port: int) -> bool:
 
 
 def _free_ports(count: int) -> list[int]:
-    """Free ports outside of the range for outgoing connections, so a restarted broker can have the
-    same port again."""
+    """Return free ports outside the ephemeral range, so that a restarted broker can reuse its
+    port.
+    """
     random = random_source()
     with ExitStack() as held:
         ports: list[int] = []
@@ -166,8 +183,8 @@ def _free_ports(count: int) -> list[int]:
         return ports
 
 
-def shared_settings(brokers: list[Planned], options: Namespace) -> dict[str, str]:
-    """The settings that all brokers share; `--override` wins."""
+def shared_settings(brokers: list[PlannedBroker], options: Namespace) -> dict[str, str]:
+    """Return the settings common to all brokers. Values from `--override` take precedence."""
     voters = brokers[: voter_count(len(brokers))]
     settings = {
         "controller.quorum.voters": ",".join(
@@ -186,13 +203,15 @@ def _overrides(options: Namespace) -> dict[str, str]:
     for word in options.overrides:
         key, equals, value = word.partition("=")
         if not equals:
-            raise UsageError(f"--override wants KEY=VALUE, not {word}")
+            raise UsageError(f"--override expects KEY=VALUE, not {word}")
         settings[key.strip()] = value.strip()
     return settings
 
 
-def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> None:
-    """Write the settings of each broker and format the log directories that are new."""
+def prepare_directory(
+    directory: Path, brokers: list[PlannedBroker], shared: dict[str, str]
+) -> None:
+    """Write each broker's properties file and format any new log directories."""
     directory.mkdir(parents=True, exist_ok=True)
     disk, random = LocalDisk(), random_source()
     try:
@@ -200,7 +219,7 @@ def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> 
         _check_voters(directory, found, len(brokers))
         ids = {meta.cluster_id for meta in found.values()}
         if len(ids) > 1:
-            raise ToolError(f"{directory} holds brokers of several clusters: {sorted(ids)}")
+            raise ToolError(f"{directory} contains brokers of several clusters: {sorted(ids)}")
         cluster_id = ids.pop() if ids else uuid_text(random_uuid(random))
         first = FirstMetadata(list(bootstrap_feature_records()), None, WallClock().now_ms())
         for broker in brokers:
@@ -222,24 +241,27 @@ def lay_out(directory: Path, brokers: list[Planned], shared: dict[str, str]) -> 
 
 
 def _formatted(disk: LocalDisk, directory: Path) -> dict[int, MetaProperties]:
-    """The node ids whose log directories exist already."""
+    """Return the contents of `meta.properties` for each formatted log directory, by node id."""
     found = {}
     for path in directory.glob("broker-*/meta.properties"):
         meta = LogDirectory.read_meta(disk, str(path.parent))
-        assert meta is not None, "the file is there"
+        assert meta is not None, "the glob just found this meta.properties file"
         found[meta.node_id] = meta
     return found
 
 
 def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int) -> None:
-    """Static voters cannot change later: another majority could lack committed records."""
+    """Raise ToolError if the new number of brokers would change the set of static voters.
+
+    A majority of a different voter set might lack committed records.
+    """
     if not found:
         return
     had, has = voter_count(max(found)), voter_count(count)
     if had != has:
         raise ToolError(
-            f"{directory} holds a cluster of {max(found)} with voters 1 to {had}; with --brokers "
-            f"{count} they would be 1 to {has}"
+            f"{directory} contains a cluster of {max(found)} broker(s) with voters 1 to {had}; "
+            f"--brokers {count} would change the voters to 1 to {has}, which is not possible"
         )
 
 
@@ -251,7 +273,7 @@ def _properties_of(directory: Path, node_id: int) -> Path:
     return directory / f"broker-{node_id}.properties"
 
 
-def _own_settings(broker: Planned, data: Path, *, is_voter: bool) -> dict[str, str]:
+def _own_settings(broker: PlannedBroker, data: Path, *, is_voter: bool) -> dict[str, str]:
     listeners = f"PLAINTEXT://{HOST}:{broker.port}"
     if is_voter:
         listeners += f",CONTROLLER://{HOST}:{broker.controller_port}"
@@ -264,7 +286,7 @@ def _own_settings(broker: Planned, data: Path, *, is_voter: bool) -> dict[str, s
     }
 
 
-def _command(directory: Path, broker: Planned) -> Supervised:
+def _command(directory: Path, broker: PlannedBroker) -> Supervised:
     properties = _properties_of(directory, broker.node_id)
     words = [sys.executable, "-m", "minikafka.broker", str(properties), "--banner"]
     output = directory / f"broker-{broker.node_id}.log"

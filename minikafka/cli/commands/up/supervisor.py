@@ -1,8 +1,8 @@
-"""Starts several brokers, restarts those that exit, and stops them together.
+"""Starts several broker processes, restarts any that exit, and stops them together.
 
-A broker is told to say on its standard output when it is ready (`--banner`); what it says otherwise
-goes to its own file. It runs in a session of its own: Ctrl-C at the terminal reaches the supervisor
-alone, which then stops the brokers in order.
+Each broker is started with `--banner`, so it prints to stdout when it is ready. Its stderr goes to
+a log file. Each broker runs in a separate session, so Ctrl-C reaches only the supervisor, which
+then shuts the brokers down gracefully.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from minikafka.runtime.parent import call_when_orphaned, stop_signals
 _WRONG_SETTINGS: Final = USAGE
 _FIRST_DELAY_S: Final = 0.5
 _LONGEST_DELAY_S: Final = 10.0
-#: after running this long an exit counts as a new failure
+#: The restart delay is reset if a broker has run for at least this long.
 _STEADY_S: Final = 10.0
-#: from the first signal until remaining processes are killed
+#: How long after the first signal the supervisor kills any remaining brokers.
 _STOP_S: Final = 30.0
 _TAIL_LINES: Final = 5
 
 
 class Supervised:
-    """One broker: how it is started, and how its present process is doing."""
+    """A supervised broker, with its command line and the state of its current process."""
 
     def __init__(self, node_id: int, address: str, command: Sequence[str], output: str) -> None:
         self.node_id = node_id
@@ -44,8 +44,9 @@ class Supervised:
         self._command = list(command)
 
     def start(self) -> None:
-        """Start the process; its standard output is a pipe on which it says that it is ready."""
-        with open(self.output, "ab") as output:  # noqa: PTH123  # a name from the command line
+        """Start the broker process. The broker reports on its stdout pipe when it is ready."""
+        # The path comes from the command line.
+        with open(self.output, "ab") as output:  # noqa: PTH123
             self.process = subprocess.Popen(
                 self._command,
                 stdin=subprocess.DEVNULL,
@@ -56,14 +57,17 @@ class Supervised:
         self.ready = False
 
     @property
-    def said(self) -> int:
-        """The file descriptor of its standard output."""
+    def stdout_fd(self) -> int:
+        """The file descriptor from which the broker's stdout can be read."""
         assert self.process is not None
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
 
-    def buried(self) -> int | None:
-        """The exit code once the process has ended, forgetting it; None while it runs."""
+    def reap(self) -> int | None:
+        """If the process has exited, release it and return its exit status.
+
+        Otherwise return None.
+        """
         if self.process is None or (code := self.process.poll()) is None:
             return None
         assert self.process.stdout is not None
@@ -72,30 +76,34 @@ class Supervised:
         return code
 
     def tail(self) -> str:
-        """The end of its output, for an error message."""
+        """Return the last lines of the broker's log file, for use in an error message."""
         with open(self.output, encoding="utf-8", errors="replace") as output:  # noqa: PTH123
             return "".join(output.readlines()[-_TAIL_LINES:])
 
 
 class Supervisor:
-    """Runs brokers until it is told to stop; `run` gives the exit code."""
+    """Runs a set of broker processes and restarts those that exit."""
 
-    def __init__(self, brokers: Sequence[Supervised], place: str) -> None:
+    def __init__(self, brokers: Sequence[Supervised], data_directory: str) -> None:
         self._brokers = list(brokers)
-        self._place = place
+        self._data_directory = data_directory
         self._stopping = False
         self._code = OK
         self._announced = False
-        self._messages = LineWriter(2)  # brokers are restarted whether anybody reads it or not
+        self._messages = LineWriter(2)  # Writing must not block restarts if nobody reads stderr.
 
     def run(self, parent: int | None = None) -> int:
-        """Returns after a signal, the end of `parent`, or when the brokers cannot start."""
+        """Supervise the brokers and return the exit status.
+
+        Supervision stops when a signal arrives, when the process `parent` exits, or when a broker
+        fails to start.
+        """
         return asyncio.run(self._run(parent))
 
     async def _run(self, parent: int | None) -> int:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
-        self._loop.add_signal_handler(signal.SIGCHLD, self._on_death)
+        self._loop.add_signal_handler(signal.SIGCHLD, self._on_child_exit)
         for number in stop_signals():
             self._loop.add_signal_handler(number, self._on_signal, number)
         for broker in self._brokers:
@@ -113,17 +121,17 @@ class Supervisor:
             return
         broker.start()
         broker.started_s = self._loop.time()
-        self._loop.add_reader(broker.said, self._on_output, broker, broker.said)
+        self._loop.add_reader(broker.stdout_fd, self._on_output, broker, broker.stdout_fd)
 
     def _on_output(self, broker: Supervised, descriptor: int) -> None:
         if not os.read(descriptor, 65_536):
             self._loop.remove_reader(descriptor)
             return
         if broker.ready:
-            return  # The rest of the banner.
+            return  # Ignore the remaining lines of the banner.
         broker.ready = True
         if broker.was_ready and self._announced:
-            self._tell(f"broker {broker.node_id} is back")
+            self._log(f"broker {broker.node_id} is back")
         broker.was_ready = True
         if not self._announced and all(each.ready for each in self._brokers):
             self._announced = True
@@ -131,50 +139,51 @@ class Supervisor:
             count = len(self._brokers)
             what = f"{count} brokers listen" if count > 1 else "1 broker listens"
             sys.stdout.write(
-                f"minikafka: {what} on {addresses}; data in {self._place}. Ctrl-C stops all.\n"
+                f"minikafka: {what} on {addresses}; data in {self._data_directory}. Ctrl-C stops "
+                "all.\n"
             )
             sys.stdout.flush()
 
-    def _on_death(self) -> None:
+    def _on_child_exit(self) -> None:
         for broker in self._brokers:
             if broker.process is None:
                 continue
-            descriptor = broker.said
+            descriptor = broker.stdout_fd
             pid = broker.process.pid
-            # The end of its output need not have been read yet.
+            # The reader may still be registered, because it may not have seen end-of-file yet.
             if broker.process.poll() is not None:
                 self._loop.remove_reader(descriptor)
-                code = broker.buried()
+                code = broker.reap()
                 assert code is not None
-                self._died(broker, pid, code)
+                self._handle_exit(broker, pid, code)
         if self._stopping and all(broker.process is None for broker in self._brokers):
             self._end()
 
-    def _died(self, broker: Supervised, pid: int, code: int) -> None:
+    def _handle_exit(self, broker: Supervised, pid: int, code: int) -> None:
         if self._stopping:
             return
-        how = f"was killed by {_signal_name(-code)}" if code < 0 else f"ended with code {code}"
+        how = f"was killed by {_signal_name(-code)}" if code < 0 else f"exited with status {code}"
         who = f"broker {broker.node_id} (pid {pid}) {how}"
         if code == _WRONG_SETTINGS or not broker.was_ready:
-            self._tell(f"{who}; {broker.output} ends with\n{broker.tail()}")
+            self._log(f"{who}; the last lines of {broker.output} are:\n{broker.tail()}")
             self._code = USAGE if code == _WRONG_SETTINGS else FAILED
             self._stop()
             return
         lived_s = self._loop.time() - broker.started_s
         if lived_s >= _STEADY_S:
             broker.delay_s = 0.0
-        self._tell(f"{who}; starts again" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
+        self._log(f"{who}; restarting" + (f" in {broker.delay_s} s" if broker.delay_s else ""))
         self._loop.call_later(broker.delay_s, self._start, broker)
         broker.delay_s = min(max(_FIRST_DELAY_S, broker.delay_s * 2), _LONGEST_DELAY_S)
 
     def _on_signal(self, number: int) -> None:
         if not self._stopping:
             self._stop()
-        elif number != signal.SIGHUP:  # a closed terminal sends it twice
+        elif number != signal.SIGHUP:  # Closing a terminal sends SIGHUP twice.
             self._kill()
 
     def _stop(self) -> None:
-        """Send SIGTERM to all; each gives up its leaderships first."""
+        """Send SIGTERM to all brokers, so that each hands over its leaderships before it exits."""
         self._stopping = True
         for broker in self._brokers:
             if broker.process is not None:
@@ -192,7 +201,7 @@ class Supervisor:
         if not self._ended.done():
             self._ended.set_result(None)
 
-    def _tell(self, what: str) -> None:
+    def _log(self, what: str) -> None:
         self._messages.write(f"minikafka up: {what}\n".encode(errors="backslashreplace"))
 
 

@@ -1,4 +1,4 @@
-"""A member leaves its group, once under each assignor."""
+"""A guided scene that shows how each assignor rebalances a group when a member leaves."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -11,19 +11,24 @@ from minikafka_client import TopicPartition
 _PARTITIONS: Final = 6
 _MEMBERS: Final = ("A", "B", "C")
 _LEAVER: Final = "A"
-_EAGER: Final = "Every member first gives up all that it has, and waits for the others."
+_EAGER: Final = "Every member first releases all of its partitions and waits for the other members."
 _ASSIGNORS: Final = {
-    "range": f"{_EAGER} Then the partitions are cut into rows anew, whoever had them before.",
-    "roundrobin": f"{_EAGER} Then the partitions are dealt out like cards, from the start.",
-    "sticky": f"{_EAGER} Then each gets back what it had, and a share of the rest.",
-    "cooperative-sticky": "The members keep reading during the rebalance, and share the rest.",
-    "uniform": """This is the new protocol (KIP-848). The coordinator assigns, and tells each member
-        its change; none waits for another. Choose this one, or else cooperative-sticky.""",
+    "range": f"{_EAGER} The partitions are then divided into consecutive ranges, "
+    "regardless of their previous owners.",
+    "roundrobin": f"{_EAGER} The partitions are then handed out to the members in turn, "
+    "regardless of their previous owners.",
+    "sticky": f"{_EAGER} Each member then gets its previous partitions back, "
+    "plus a share of the rest.",
+    "cooperative-sticky": "The members keep reading their partitions during the rebalance, "
+    "and divide the unowned ones among themselves.",
+    "uniform": "This assignor uses the new consumer protocol (KIP-848). The coordinator computes "
+    "the assignment and sends each member its changes, so no member waits for another. Choose "
+    "this assignor if you can, and cooperative-sticky otherwise.",
 }
 
 
 class _Ownership:
-    """Who owns each partition, as the members themselves are told."""
+    """Tracks the owner of each partition through the consumers' rebalance callbacks."""
 
     def __init__(self) -> None:
         self.owners: dict[int, str] = {}
@@ -33,11 +38,13 @@ class _Ownership:
         shares = [list(self.owners.values()).count(each) for each in set(self.owners.values())]
         return shares == [_PARTITIONS // member_count] * member_count
 
-    async def assigned(self, member: str, places: list[TopicPartition]) -> None:
-        self.owners.update({place.partition: member for place in places})
+    async def assigned(self, member: str, topic_partitions: list[TopicPartition]) -> None:
+        self.owners.update(
+            {topic_partition.partition: member for topic_partition in topic_partitions}
+        )
 
-    async def taken(self, member: str, places: list[TopicPartition]) -> None:
-        for _, number in places:
+    async def taken(self, member: str, topic_partitions: list[TopicPartition]) -> None:
+        for _, number in topic_partitions:
             self.revoked.add(number)
             if self.owners.get(number) == member:
                 del self.owners[number]
@@ -50,7 +57,11 @@ def _options(assignor: str) -> Mapping[str, Any]:
 
 
 async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
-    """How many partitions of the members that stay were paused, and how many of those moved."""
+    """Start a group with the given assignor and make one member leave.
+
+    Return how many partitions of the remaining members were revoked, and how many of those changed
+    owner.
+    """
     seen = _Ownership()
     members = {
         name: await stage.clients.consumer(
@@ -80,25 +91,26 @@ async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
 
 async def _play(stage: Stage) -> Steps:
     await stage.create_topic([[stage.controller]] * _PARTITIONS, min_in_sync=1)
-    told = Step(
+    step = Step(
         "Three members, six partitions",
-        f"""The consumers A, B and C are a group, and read two partitions each. When {_LEAVER}
-        leaves, a rebalance must move its two. What happens to the other four is up to the assignor.
-        We try each one, with a new group.""",
+        f"The consumers A, B and C form a group and read two partitions each. When {_LEAVER} "
+        "leaves, a rebalance must move its two partitions. What happens to the other four "
+        "depends on the assignor. We will try each assignor with a new group.",
     )
     for assignor, how in _ASSIGNORS.items():
-        yield told._replace(next=f"Let {_LEAVER} leave under {assignor}")
+        yield step._replace(next=f"Remove {_LEAVER} with the {assignor} assignor")
         paused, moved = await _leave(stage, assignor)
-        counts = f"{paused or 'none'} paused and {moved or 'none'} moved"
-        outcome = f"Of the four partitions of B and C, {counts}."
-        told = Step(assignor, f"{outcome} {how}")
-    yield told
+        counts = f"{paused or 'none'} had to pause and {moved or 'none'} changed owner"
+        outcome = f"Of the four partitions that B and C were reading, {counts}."
+        step = Step(assignor, f"{outcome} {how}")
+    yield step
 
 
 MEMBER_LEAVES: Final = Scene(
     "member-leaves",
-    "A member leaves, under each assignor",
-    "Three programs share the reading, and one goes. How much do the other two have to stop?",
+    "A consumer leaves its group",
+    "Three programs share the work of reading, and one of them leaves. How much are the other "
+    "two interrupted?",
     "assignors",
     _play,
     brokers=1,

@@ -1,10 +1,12 @@
-"""`--release-version` and `--feature` of `storage format`: the levels a new cluster begins with."""
+"""Computes a new cluster's feature levels from the `--release-version` and `--feature` options of
+`minikafka storage format`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from minikafka.cli.commands.storage.releases import features_begun_with, release_level
+from minikafka.cli.commands.storage.releases import default_features, release_level
 from minikafka.cli.exits import ToolError, UsageError
 from minikafka.server.metadata.features import (
     BOOTSTRAP_LEVELS,
@@ -16,11 +18,12 @@ from minikafka.server.metadata.features import (
 from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 
-def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
-    """Level by feature, metadata.version first; without those at level 0, but for a kraft.version
-    that was asked for.
+def initial_levels(release: str | None, features: Iterable[str]) -> dict[str, int]:
+    """Return the initial level of each feature, starting with metadata.version.
 
-    Without a release it is what this version serves. UsageError, ToolError.
+    Features at level 0 are omitted, except for an explicitly requested kraft.version. If `release`
+    is None, the defaults of this minikafka version apply. Raises UsageError or ToolError for
+    invalid options.
     """
     levels = dict(BOOTSTRAP_LEVELS)
     if release is not None:
@@ -29,14 +32,14 @@ def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]
     for word in features:
         name, equals, level = word.partition("=")
         if not equals or not level.isdecimal():
-            raise UsageError(f"--feature wants FEATURE=LEVEL, not {word!r}")
+            raise UsageError(f"--feature expects FEATURE=LEVEL, not {word!r}")
         if name == METADATA_VERSION and release is not None:
             raise UsageError("use --release-version or --feature metadata.version, not both")
         given[name] = _supported(name, int(level))
     levels |= given
-    begun_with = features_begun_with(levels[METADATA_VERSION])
-    for name in begun_with.keys() - given.keys():
-        if not begun_with[name]:
+    defaults = default_features(levels[METADATA_VERSION])
+    for name in defaults.keys() - given.keys():
+        if not defaults[name]:
             levels.pop(name, None)
     if levels.get(ELIGIBLE_LEADER_REPLICAS) and levels[METADATA_VERSION] < FEATURE_4_0_IV1:
         raise ToolError(f"{ELIGIBLE_LEADER_REPLICAS} needs {METADATA_VERSION} {FEATURE_4_0_IV1}.")
@@ -44,15 +47,15 @@ def first_levels(release: str | None, features: Iterable[str]) -> dict[str, int]
 
 
 def check_kraft_version(levels: dict[str, int], *, dynamic: bool) -> None:
-    """kraft.version follows from how voters are found; a contradiction is a ToolError.
+    """Remove kraft.version from `levels`, because it is not stored as a feature record.
 
-    It is no level of the metadata's own, and taken out.
+    Raises ToolError if its level contradicts the choice of a static or dynamic quorum.
     """
     given = levels.pop(KRAFT_VERSION, None)
     if given is not None and (given == 1) != dynamic:
         raise ToolError(
-            f"kraft.version {given} does not fit: it is 1 with --standalone, "
-            "--initial-controllers or --no-initial-controllers, else 0."
+            f"kraft.version {given} contradicts the other options: it must be 1 with "
+            "--standalone, --initial-controllers or --no-initial-controllers, and 0 otherwise."
         )
 
 
@@ -61,7 +64,9 @@ def _supported(name: str, level: int, table: Mapping[str, tuple[int, int]] = SUP
         raise ToolError(f"Unsupported feature: {name}. Supported features are: {_names(table)}")
     lowest, highest = table[name]
     if not lowest <= level <= highest:
-        raise ToolError(f"{name} {level}: this version supports {lowest} to {highest}.")
+        raise ToolError(
+            f"{name} {level} is not supported: this version supports levels {lowest} to {highest}."
+        )
     return level
 
 

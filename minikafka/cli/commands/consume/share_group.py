@@ -1,7 +1,7 @@
-"""`minikafka consume --share`: as one of the workers of a share group (KIP-932).
+"""Implements `minikafka consume --share`, which consumes as a member of a share group (KIP-932).
 
-A record is accepted once it has been written out. What a reader of the pipe has not got is released
-at the end, and goes to another worker.
+The command accepts a record only after flushing it to stdout. Records that could not be written are
+released on exit, so that the broker delivers them to another member.
 """
 
 from __future__ import annotations
@@ -18,30 +18,36 @@ from minikafka.cli.connecting.client_configs import (
     admin_arguments,
     configured_arguments,
 )
-from minikafka.cli.connecting.naming import topics_named
 from minikafka.cli.connecting.running import connected
+from minikafka.cli.connecting.selection import select_topics
 from minikafka.cli.exits import OK, ToolError, UsageError
+from minikafka.cli.terminal.broken_pipe import stop_on_broken_pipe
 from minikafka.cli.terminal.progress import Progress
-from minikafka.cli.terminal.reader import until_reader_goes
 from minikafka_client import Admin, ShareConsumer
 
-_AT_A_TIME: Final = 500
+_MAX_RECORDS: Final = 500
 _IDLE_MS: Final = 1000
 _STARTS: Final = {None: None, BEGINNING: "earliest", END: "latest"}
 
 
-async def work_on_queue(options: Namespace) -> int:
-    """Print and accept records, until there is a reason to end."""
+async def consume_share_group(options: Namespace) -> int:
+    """Print and accept records from a share group, and return the exit status."""
     wanted = parse_range(options.offsets)
     if wanted.word not in _STARTS or wanted[1:] != (None, None, None):
-        raise UsageError("-o with --share: beginning or end, for a queue that has not begun")
+        raise UsageError(
+            "with --share, -o must be beginning or end, and applies only to a group that has not "
+            "started consuming"
+        )
     if options.group or options.partitions or options.isolation:
-        raise UsageError("--share goes with none of -g, -p and --isolation: its group decides")
+        raise UsageError(
+            "--share cannot be combined with -g, -p or --isolation, because the share group "
+            "controls assignment and isolation"
+        )
     arguments = configured_arguments(options, SHARE_CONSUMER)
     bootstrap = arguments.pop("bootstrap", options.bootstrap_server)
     async with connected(Admin(bootstrap, **admin_arguments(arguments)), bootstrap) as admin:
         survey = new_survey(admin, bootstrap, arguments)
-        topics = await topics_named(survey, options.topics, regex=options.regex)
+        topics = await select_topics(survey, options.topics, regex=options.regex)
     if options.count == 0:
         return OK
     worker: ShareConsumer[bytes, bytes] = ShareConsumer(
@@ -50,14 +56,14 @@ async def work_on_queue(options: Namespace) -> int:
         group=options.share,
         start=_STARTS[wanted.word],
         acknowledgement="explicit",
-        # Each record that is acquired and not printed has one delivery less.
-        max_records=min(options.count or _AT_A_TIME, _AT_A_TIME),
+        # Acquiring a record without printing it would waste one of its delivery attempts.
+        max_records=min(options.count or _MAX_RECORDS, _MAX_RECORDS),
         **arguments,
     )
     progress = Progress(shown=not options.quiet and not sys.stdout.isatty())
     async with connected(worker, bootstrap):
         try:
-            async with until_reader_goes(sys.stdout.fileno()):
+            async with stop_on_broken_pipe(sys.stdout.fileno()):
                 await _pump(worker, options, progress)
         finally:
             progress.end()
@@ -84,9 +90,15 @@ async def _pump(
 
 
 async def _is_done(worker: ShareConsumer[bytes, bytes]) -> bool:
-    """Whether the queue has no backlog, also none that others hold. ToolError if it is stuck."""
+    """Return whether the share group has no records left, including records held by other members.
+
+    Raises ToolError if the consumer reports a problem that prevents progress.
+    """
     if worker.problem is not None:
         raise ToolError(worker.problem)
     await worker.commit()
-    backlog, places = await worker.backlog(), worker.assignment
-    return bool(places) and all(place in backlog and backlog[place].lag == 0 for place in places)
+    backlog, topic_partitions = await worker.backlog(), worker.assignment
+    return bool(topic_partitions) and all(
+        topic_partition in backlog and backlog[topic_partition].lag == 0
+        for topic_partition in topic_partitions
+    )

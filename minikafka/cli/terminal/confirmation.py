@@ -1,0 +1,34 @@
+"""Asks for confirmation before irreversible actions. There is no prompt without a terminal."""
+
+from __future__ import annotations
+
+import sys
+
+from minikafka.cli.exits import ToolError
+from minikafka.cli.terminal.output import print_message
+from minikafka.cli.terminal.standard_input import split_input
+from minikafka.runtime.printable import printable
+
+
+def is_interactive() -> bool:
+    """Return whether both stdin and stderr are terminals, so that the user can answer a prompt."""
+    return sys.stdin.isatty() and sys.stderr.isatty()
+
+
+async def confirm(what_happens: str, *, yes: bool) -> None:
+    """Describe a destructive action and, on a terminal, ask for confirmation unless `yes` is true.
+
+    Raises ToolError if the user declines.
+    """
+    print_message(what_happens)
+    if not yes and is_interactive() and not await ask_yes_no("Continue?"):
+        raise ToolError("nothing was changed")
+
+
+async def ask_yes_no(question: str) -> bool:
+    """Ask a question and return True only if the user answers "y" or "yes"."""
+    sys.stderr.write(f"{printable(question)} [y/N] ")
+    sys.stderr.flush()
+    async for lines in split_input(sys.stdin.fileno(), b"\n"):
+        return lines[0].strip().lower() in (b"y", b"yes")
+    return False

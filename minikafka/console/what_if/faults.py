@@ -1,0 +1,111 @@
+"""Injects and removes the faults of a guided scene. Faults that a test injected are left alone."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from minikafka.runtime.tasks import Scope
+from minikafka.testing.active_faults import Fault
+from minikafka.testing.awaitable import in_thread
+from minikafka.testing.cluster import Cluster
+from minikafka.testing.errors import ClusterError
+
+FAULT_KINDS: Final = {
+    "stop": (
+        "stopped",
+        "In a controlled shutdown, the broker asks the controller to move its partition "
+        "leaderships to other brokers before it exits.",
+    ),
+    "kill": (
+        "killed",
+        "The process exits without warning. minikafka's controller notices the closed connection "
+        "immediately, while Apache Kafka's controller waits for broker.session.timeout.ms.",
+    ),
+    "pause": (
+        "paused",
+        "As during a long garbage collection pause, the broker's connections stay open but it "
+        "does not respond. The controller notices the missing heartbeats after "
+        "broker.session.timeout.ms.",
+    ),
+    "cut": (
+        "cut off",
+        "Clients can reach the broker, but other nodes cannot. The broker may still believe that "
+        "it is a leader, but it cannot commit records without its followers. A producer that "
+        "writes to it waits until it times out.",
+    ),
+}
+"""For each kind of fault, the label for the affected node and an explanation for the user."""
+
+
+class FaultInjector:
+    """Tracks the faults that a scene has injected into nodes and into links between nodes.
+
+    `labels` describes the fault of each affected node. The methods raise ClusterError on failure,
+    and they run to completion even if the caller is cancelled.
+    """
+
+    def __init__(self, cluster: Cluster, scope: Scope) -> None:
+        self.labels: dict[int, str] = {}
+        self._cluster = cluster
+        self._scope = scope
+        self._faults: dict[int | tuple[int, int], Fault] = {}
+        self._lock = asyncio.Lock()
+
+    async def inject_fault(self, node: int, how: str) -> None:
+        """Inject the fault `how`, a key of `FAULT_KINDS`, into a node that has no fault yet."""
+        faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
+        begin: Callable[[int], Fault] = {
+            "stop": faults.stop,
+            "kill": faults.kill,
+            "pause": faults.pause,
+            "cut": lambda node: faults.cut(node, peers=others),
+        }[how]
+        if node not in self.labels:
+            self.labels[node] = FAULT_KINDS[how][0]
+            await self._begin(node, lambda: begin(node))
+
+    async def block_link(self, leader: int, follower: int) -> None:
+        """Block the traffic between a leader and a follower until `heal((leader, follower))` is
+        called.
+        """
+        await self._begin(
+            (leader, follower), lambda: self._cluster.faults.cut(leader, peers=follower)
+        )
+
+    async def heal(self, *keys: int | tuple[int, int]) -> None:
+        """Remove the faults of the given nodes or links.
+
+        When the cluster's last fault is removed, this waits until all replicas are in sync.
+        """
+
+        def end() -> None:
+            for key in keys:
+                fault = self._faults.pop(key, None)
+                if isinstance(key, int):
+                    self.labels.pop(key, None)
+                if fault is not None:
+                    fault.end()
+
+        await self._run_shielded(end)
+
+    async def heal_all(self) -> None:
+        """Remove all of the scene's faults, including any that are still being injected."""
+        await self._run_shielded(lambda: None)
+        await self.heal(*self._faults)
+
+    async def _begin(self, key: int | tuple[int, int], begin: Callable[[], Fault]) -> None:
+        await self._run_shielded(lambda: self._faults.update({key: begin()}))
+
+    async def _run_shielded(self, call: Callable[[], None]) -> None:
+        async def work() -> ClusterError | None:
+            async with self._lock:
+                try:
+                    await in_thread(call)
+                except ClusterError as error:
+                    return error
+            return None
+
+        if (error := await asyncio.shield(self._scope.spawn(work(), "fault"))) is not None:
+            raise error
