@@ -32,7 +32,8 @@ def some_of(names: Sequence[str], at_most: int = 50, count: int = 0) -> str:
 
 def with_setting_names(message: str) -> str:
     """Replace the SDK's argument names in an error message with the settings that `-X` accepts."""
-    # A command reads its token from a file, so advice to pass a function does not apply.
+    # The user of a command cannot pass Python objects, so that advice does not apply.
+    message = re.sub(r"pass an SSLContext as ssl\b", "remove this setting", message)
     message = re.sub(r"pass a function as (?=sasl_token_provider)", "set ", message)
     message = re.sub(r"a function as (?=sasl_token_provider)", "", message)
     return re.sub(r"\w+", lambda word: SETTING_OF_ARGUMENT.get(word[0], word[0]), message)

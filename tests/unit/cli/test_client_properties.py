@@ -42,6 +42,14 @@ def test_advice_names_settings_instead_of_sdk_arguments(tmp_path: Path) -> None:
     assert "ssl_cafile" not in str(raised.value)
 
 
+@pytest.mark.parametrize("text", ["ssl.cipher.suites=x", "sasl.login.callback.handler.class=x"])
+def test_advice_does_not_ask_for_python_objects(tmp_path: Path, text: str) -> None:
+    with pytest.raises(UsageError) as raised:
+        arguments(tmp_path, text)
+    assert "SSLContext" not in str(raised.value)
+    assert "function" not in str(raised.value)
+
+
 @pytest.mark.parametrize(("argument", "setting"), SETTING_OF_ARGUMENT.items())
 def test_every_setting_named_in_advice_is_accepted(
     tmp_path: Path, argument: str, setting: str
