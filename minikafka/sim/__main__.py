@@ -27,22 +27,20 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from minikafka.sim.cluster import lost_disks
+from minikafka.sim.cluster import lost_disks, single_broker
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.findings import BRANCHES
 from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
 from minikafka.sim.cluster.shrink import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.parameters import FAULTS, STORAGE_FAULTS
 from minikafka.sim.queues import parameters as queues
 from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.rights import scenario as rights
-from minikafka.sim.scenario import Outcome, run_seed
 from minikafka.sim.transactions import parameters as transactions
 from minikafka.sim.transactions.scenario import run_transactions
 
-ONE_NODE = "1"
+ONE_NODE = single_broker.TOPOLOGY
 RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
 QUEUES = "queues"
 _BRANCHES = {
@@ -66,7 +64,7 @@ def main() -> int:
         handlers=[shown],
         format="%(levelname)s %(message)s (%(name)s)",
     )
-    outcomes: list[Outcome | ClusterOutcome] = []
+    outcomes: list[ClusterOutcome] = []
     started = time.perf_counter()
     is_one = options.seed is not None
     for seed in [options.seed] if is_one else _seeds(options, started):
@@ -75,35 +73,31 @@ def main() -> int:
         outcome = run(seed, options)
         gc.collect(0 if len(outcomes) % 20 else 2)  # finalizers let some outlive a collection
         gc.enable()
-        outcomes.append(_without_details(outcome))
+        # The traces and timelines of thousands of seeds would fill the memory.
+        outcomes.append(outcome._replace(trace=[], story=[]))
         sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
-        if options.story and isinstance(outcome, ClusterOutcome):
+        if options.story:
             sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.story)
         if outcome.violations or is_one:
             _tell(outcome, options)
-        if outcome.violations and options.shrink and isinstance(outcome, ClusterOutcome):
+        if outcome.violations and options.shrink:
             _tell_shrunk(outcome, options)
     branches = _BRANCHES[options.workload]
-    missed = [name for name in branches if not any(name in each for each in _reached(outcomes))]
+    missed = [name for name in branches if not any(name in each.reached for each in outcomes)]
     if not is_one:
         _summarize(outcomes, time.perf_counter() - started, missed)
     has_failed = any(outcome.violations for outcome in outcomes)
     return 1 if has_failed or (options.all_branches and missed) else 0
 
 
-def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
+def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
     """One seed."""
+    known = _FAULTS.get(options.workload, CLUSTER_FAULTS)
+    only_by_name: tuple[str, ...] = ()
     if options.nodes == ONE_NODE and options.workload == RECORDS:
-        faults = _fault_names(options.faults, FAULTS, STORAGE_FAULTS)
-        return run_seed(
-            seed,
-            durability=options.durability,
-            order=options.order,
-            faults=faults,
-            with_trace=options.trace,
-        )
+        known, only_by_name = single_broker.FAULTS, single_broker.STORAGE_FAULTS
     workloads: dict[str, Callable[..., ClusterOutcome]] = {
-        RECORDS: partial(run_cluster, light=options.light),
+        RECORDS: partial(run_cluster, light=options.light, durability=options.durability),
         TRANSACTIONS: run_transactions,
         QUEUES: run_queues,
         RIGHTS: rights.run_rights,
@@ -113,17 +107,10 @@ def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
         seed,
         topology=None if options.nodes == "any" else options.nodes,
         order=options.order,
-        faults=_fault_names(options.faults, _FAULTS.get(options.workload, CLUSTER_FAULTS)),
+        faults=_fault_names(options.faults, known, only_by_name),
         keep=None if options.keep is None else [int(n) for n in options.keep.split(",") if n],
         with_trace=options.trace,
     )
-
-
-def _without_details(outcome: Outcome | ClusterOutcome) -> Outcome | ClusterOutcome:
-    """What the summary needs; the stories of thousands of seeds would fill the memory."""
-    if isinstance(outcome, ClusterOutcome):
-        return outcome._replace(trace=[], story=[])
-    return outcome._replace(trace=[])
 
 
 def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
@@ -162,8 +149,9 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
     parser.add_argument(
         "--faults",
-        help=f"comma-separated, some of: {', '.join(FAULTS)}; only if they are named: "
-        f"{', '.join(STORAGE_FAULTS)}; in clusters: "
+        help=f"comma-separated, some of: {', '.join(single_broker.FAULTS)}; only if they are "
+        "named: "
+        f"{', '.join(single_broker.STORAGE_FAULTS)}; in clusters: "
         f"{', '.join(CLUSTER_FAULTS)}; with transactions: {', '.join(transactions.FAULTS)}; "
         f"with queues: {', '.join(queues.FAULTS)}; "
         f"with disks: {', '.join(lost_disks.MISHAPS)}; or none",
@@ -194,7 +182,7 @@ def _fault_names(
     return names
 
 
-def _tell(outcome: Outcome | ClusterOutcome, options: argparse.Namespace) -> None:
+def _tell(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
     verdict = "failed" if outcome.violations else "ok"
     print(
         f"seed {outcome.seed}: {verdict}, digest {outcome.digest:08x}, {outcome.callbacks} "
@@ -238,7 +226,7 @@ def command(seed: int, options: argparse.Namespace) -> str:
     return f"python -m minikafka.sim --seed {seed} {flags}"
 
 
-def _summarize(outcomes: list[Outcome | ClusterOutcome], seconds: float, missed: list[str]) -> None:
+def _summarize(outcomes: list[ClusterOutcome], seconds: float, missed: list[str]) -> None:
     failed = sum(bool(outcome.violations) for outcome in outcomes)
     callbacks = sum(outcome.callbacks for outcome in outcomes)
     virtual_s = sum(outcome.virtual_s for outcome in outcomes)
@@ -252,18 +240,10 @@ def _summarize(outcomes: list[Outcome | ClusterOutcome], seconds: float, missed:
         f"{sum(outcome.lost for outcome in outcomes)} of them at risk; faults: "
         + _counts([outcome.injected for outcome in outcomes])
     )
-    reached = _reached(outcomes)
-    if reached:
-        clusters = [each for each in outcomes if isinstance(each, ClusterOutcome)]
-        print(
-            f"seeds: {_counts([{f'--nodes {each.parameters.topology}:': 1} for each in clusters])}"
-        )
-        print(f"reached: {_counts(reached)}")
-        print(f"not reached: {', '.join(missed) or 'nothing'}")
-
-
-def _reached(outcomes: list[Outcome | ClusterOutcome]) -> list[dict[str, int]]:
-    return [outcome.reached for outcome in outcomes if isinstance(outcome, ClusterOutcome)]
+    topologies = [{f"--nodes {outcome.parameters.topology}:": 1} for outcome in outcomes]
+    print(f"seeds: {_counts(topologies)}")
+    print(f"reached: {_counts([outcome.reached for outcome in outcomes])}")
+    print(f"not reached: {', '.join(missed) or 'nothing'}")
 
 
 def _counts(counted: list[dict[str, int]]) -> str:

@@ -174,6 +174,13 @@ class BrokerNode:
 
     # -- what is on the platter -------------------------------------------------------------------
 
+    def partition_dir(self, log: str) -> str:
+        """Return the path of a log such as `topic-0`, by default in the first log directory."""
+        for path in self.log_dirs[1:]:
+            if self.disk.names.find(f"{path}/{log}") is not None:
+                return f"{path}/{log}"
+        return f"{self.log_dirs[0]}/{log}"
+
     def sure_batches(self, log: str) -> bytes:
         """The bytes of a log (`topic-0`) that every loss of power leaves and recovery must keep: up
         to the first that might be missing."""

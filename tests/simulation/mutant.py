@@ -6,7 +6,6 @@ from typing import NamedTuple
 import pytest
 
 from minikafka.sim.cluster.cluster import ClusterOutcome
-from minikafka.sim.scenario import Outcome
 
 Plant = Callable[[pytest.MonkeyPatch], None]
 
@@ -18,7 +17,7 @@ class Mutant(NamedTuple):
     patch that no longer fits the code and merely crashes it does not pass."""
 
     plant: Plant
-    run: Callable[..., Outcome | ClusterOutcome]
+    run: Callable[..., ClusterOutcome]
     symptoms: tuple[str, ...] = ("",)
 
     def find(self, first: int = 0) -> tuple[int, str] | None:

@@ -5,7 +5,6 @@ A mutant is applied with pytest's monkeypatch; the simulation has to find it by 
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from functools import partial
 from typing import Any
 
 import pytest
@@ -19,10 +18,11 @@ from minikafka.server.node import log_directories
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
 from minikafka.server.replication.storage.log_manager import LogManager
+from minikafka.sim.cluster.cluster import ClusterOutcome
+from minikafka.sim.cluster.scenario import run_cluster
+from minikafka.sim.cluster.single_broker import FAULTS, Durability
 from minikafka.sim.disk_jobs import DiskJobs
 from minikafka.sim.file import SimFile
-from minikafka.sim.parameters import FAULTS
-from minikafka.sim.scenario import Durability, run_seed
 
 
 def mutant(
@@ -31,7 +31,15 @@ def mutant(
     durability: Durability = "page-cache",
     faults: Sequence[str] = FAULTS,
 ) -> Mutant:
-    return Mutant(plant, partial(run_seed, durability=durability, faults=faults), symptoms or ("",))
+    def run(seed: int, until_violated: bool) -> ClusterOutcome:
+        # The checkers inside the broker often report first. A symptom that a client sees comes
+        # later, so a mutant that names one must run to the end.
+        stop_early = until_violated and not symptoms
+        return run_cluster(
+            seed, topology="1", durability=durability, faults=faults, until_violated=stop_early
+        )
+
+    return Mutant(plant, run, symptoms or ("",))
 
 
 KILLS = ("kill", "kill at an operation")
@@ -138,7 +146,7 @@ MUTANTS: dict[str, Mutant] = {
     "high watermark before the fsync": mutant(read_before_fsync, "not durable", durability="fsync"),
     "recovery without CRC": mutant(recover_without_crc, "is damaged", faults=LOSSES_OF_POWER),
     "rename without directory fsync": mutant(
-        forget_directory_fsync, "a loss of power may take it back", durability="fsync"
+        forget_directory_fsync, "could undo the creation", durability="fsync"
     ),
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
     "torn tail not cut": mutant(cut_nothing, faults=LOSSES_OF_POWER),
@@ -146,6 +154,6 @@ MUTANTS: dict[str, Mutant] = {
         begin_anew_without_the_disk, "is lost", "and holds", faults=("missing disk",)
     ),
     "deletion answered before its checkpoint": mutant(
-        forget_what_was_deleted, "deleted, is back", faults=("kill after deletion",)
+        forget_what_was_deleted, "was deleted, but is back", faults=("kill after deletion",)
     ),
 }

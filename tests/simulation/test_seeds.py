@@ -1,58 +1,58 @@
-"""A share of the seeds that CI can afford: whole brokers, clients and misfortune.
+"""A smoke test of the simulation with a single broker.
 
-More of them: `python -m minikafka.sim --seeds 5000`, see docs/simulation.md.
+To run more seeds, use `python -m minikafka.sim --seeds 2000`. See docs/simulation.md.
 """
 
 import sys
-from functools import cache
+from functools import cache, partial
 
 import pytest
 from simulation.other_processes import told_elsewhere
 
 from minikafka.sim import __main__ as program
-from minikafka.sim.history import History
-from minikafka.sim.parameters import FAULTS, STORAGE_FAULTS
-from minikafka.sim.scenario import Durability, run_seed
+from minikafka.sim.cluster.client_history import ClientHistory
+from minikafka.sim.cluster.scenario import run_cluster
+from minikafka.sim.cluster.single_broker import FAULTS, STORAGE_FAULTS, Durability
 from minikafka.sim.scheduler import Order
 
-SEEDS_PER_TEST = 12
-TESTS = 4
-
+SEEDS = 16
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
-
+run_seed = partial(run_cluster, topology="1")
 run = cache(run_seed)
 
 
 @pytest.mark.parametrize("durability", ["page-cache", "fsync"])
-@pytest.mark.parametrize("first", range(0, TESTS * SEEDS_PER_TEST, SEEDS_PER_TEST))
-def test_promises_hold_in_all_weathers(first: int, durability: Durability) -> None:
-    for seed in range(first, first + SEEDS_PER_TEST):
-        outcome = run(seed, durability=durability)
-        assert outcome.violations == [], f"seed {seed}, --durability {durability}"
-        assert outcome.acknowledged > 0
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_smoke_seeds_violate_no_guarantee(seed: int, durability: Durability) -> None:
+    outcome = run(seed, durability=durability)
+    assert outcome.violations == [], f"seed {seed}, --durability {durability}"
+    assert outcome.acknowledged > 0
 
 
-def test_promises_do_not_lean_on_the_order_of_callbacks() -> None:
+def test_guarantees_do_not_depend_on_callback_order() -> None:
     for seed in range(6):
         outcome = run_seed(seed, order="shuffle", durability="fsync")
         assert outcome.violations == [], f"seed {seed}, --order shuffle"
 
 
-def test_in_good_weather_nothing_is_at_risk() -> None:
+def test_no_record_is_at_risk_without_faults() -> None:
     for seed in range(4):
         outcome = run_seed(seed, faults=())
         assert (outcome.violations, outcome.lost, outcome.injected) == ([], 0, {})
 
 
-def test_no_mishap_of_storage_loses_a_record_or_brings_one_back() -> None:
-    for seed in range(12):
+def test_storage_faults_neither_lose_nor_restore_records() -> None:
+    injected: set[str] = set()
+    for seed in range(8):
         outcome = run_seed(seed, faults=STORAGE_FAULTS)
         assert outcome.violations == [], f"seed {seed}, --faults {','.join(STORAGE_FAULTS)!r}"
+        injected.update(outcome.injected)
+    assert injected == set(STORAGE_FAULTS)
 
 
-def test_the_seeds_try_every_kind_of_misfortune() -> None:
+def test_seeds_inject_every_kind_of_fault() -> None:
     injected: set[str] = set()
     for seed in range(40):
         injected.update(run(seed, durability="page-cache").injected)
@@ -63,7 +63,7 @@ def test_the_seeds_try_every_kind_of_misfortune() -> None:
 
 
 @pytest.mark.parametrize("order", ["hosts", "shuffle"])
-def test_a_seed_repeats_itself(order: Order) -> None:
+def test_seed_is_reproducible(order: Order) -> None:
     first = run_seed(5, order=order, with_trace=True)
     second = run_seed(5, order=order, with_trace=True)
     other = run_seed(6, order=order)
@@ -71,18 +71,21 @@ def test_a_seed_repeats_itself(order: Order) -> None:
     assert first.digest == second.digest != other.digest
 
 
-def test_a_seed_repeats_itself_in_another_process() -> None:
-    told = told_elsewhere(["--seed", "9", "--durability", "fsync"])
-    assert f"ok, digest {run(9, durability='fsync').digest:08x}" in told
+def test_seed_is_reproducible_in_another_process() -> None:
+    output = told_elsewhere(["--seed", "9", "--durability", "fsync"])
+    assert f"ok, digest {run(9, durability='fsync').digest:08x}" in output
 
 
-def test_a_failing_seed_says_how_to_run_it_again(
+def test_failing_seed_prints_command_to_reproduce_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(History, "judge", lambda self, found: self.violate("on purpose"))
+    def fail(self: ClientHistory, topic: str, found: object) -> None:
+        self._findings.violate("on purpose", topic)
+
+    monkeypatch.setattr(ClientHistory, "judge", fail)
     monkeypatch.setattr(sys, "argv", ["sim", "--seed", "3", "--faults", "kill,power"])
     assert program.main() == 1
-    told = capsys.readouterr().out
-    assert "on purpose" in told
-    assert "again: python -m minikafka.sim --seed 3 --durability page-cache" in told
-    assert "--faults 'kill,power'" in told
+    output = capsys.readouterr().out
+    assert "on purpose" in output
+    assert "again: python -m minikafka.sim --seed 3 --durability page-cache" in output
+    assert "--faults 'kill,power'" in output

@@ -7,16 +7,17 @@ committed as soon as it arrives, and again with the logs at the end.
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.partition_checker import PartitionChecker
-from minikafka.sim.history import name_of
 
 LOST: Final = "no acknowledged record is lost"
 SERVED: Final = "a served record never disappears or changes"
 ORDER: Final = "records keep their producer's order, each once"
 OFFSETS: Final = "the end of a log is told when it is known"
 CREATED: Final = "what the controller answers is committed"
+DELETED: Final = "deleted records stay deleted"
 GROUPS: Final = "committed offsets are never lost"
 
 
@@ -38,7 +39,9 @@ class Place(NamedTuple):
     offset: int
 
 
-Partition = tuple[str, int]
+def name_of(value: bytes) -> str:
+    """Return the unique name at the start of a record value, without the padding."""
+    return value.partition(b" ")[0][:40].decode("ascii", "replace")
 
 
 class ClientHistory:
@@ -54,8 +57,11 @@ class ClientHistory:
         self.sent: dict[bytes, Sent] = {}
         self.acknowledged: dict[bytes, Place] = {}
         self.read: dict[Place, bytes] = {}
-        self.offsets: dict[tuple[str, Partition], int] = {}
-        self._deleted: dict[Partition, int] = {}
+        self.offsets: dict[tuple[str, TopicPartition], int] = {}
+        self._deleted: dict[TopicPartition, int] = {}
+        self._must_be_gone: dict[Place, bytes] = {}
+        self.on_topic_created: Callable[[str], None] = lambda topic: None
+        self.on_record_confirmed: Callable[[bytes, Place, str], None] = lambda *record: None
         self._image = image
         self._truth = truth
         self._findings = findings
@@ -80,7 +86,7 @@ class ClientHistory:
             self.may_be_gone(value, place) for value, place in acknowledged.items()
         )
 
-    def send(self, value: bytes, producer: str, place: Partition, *, idempotent: bool) -> None:
+    def send(self, value: bytes, producer: str, place: TopicPartition, *, idempotent: bool) -> None:
         """A producer sends a record."""
         self.sent[value] = Sent(producer, *place, idempotent, len(self.sent))
 
@@ -106,6 +112,7 @@ class ClientHistory:
         self._require_committed(SERVED, value, place, "read")
 
     def _require_committed(self, checker: str, value: bytes, place: Place, verb: str) -> None:
+        self.on_record_confirmed(value, place, verb)
         topic = self._image.topics.get(place.topic)
         if topic is None or self.may_be_lost(value, place):
             return
@@ -116,13 +123,14 @@ class ClientHistory:
 
     def created(self, topic: str) -> None:
         """CreateTopics has succeeded."""
+        self.on_topic_created(topic)
         known = topic in self._image.topics
         if not known:
             self._findings.violate(CREATED, f"{topic} is created, and that is not committed")
 
     # -- the ends of logs -------------------------------------------------------------------------
 
-    def ends(self, partition: Partition) -> dict[int, int]:
+    def ends(self, partition: TopicPartition) -> dict[int, int]:
         """The largest high watermark that any node has had, by leader epoch."""
         topic = self._image.topics.get(partition[0])
         if topic is None:
@@ -130,7 +138,7 @@ class ClientHistory:
         return dict(self._truth.log((topic.topic_id, partition[1])).high_watermarks)
 
     def told_end(
-        self, partition: Partition, epoch: int, end: int, before: Mapping[int, int]
+        self, partition: TopicPartition, epoch: int, end: int, before: Mapping[int, int]
     ) -> None:
         """ListOffsets has returned a log end; `before` is what `ends` was at the request. A leader
         must not return an end below those of former leader epochs.
@@ -144,19 +152,26 @@ class ClientHistory:
         sentence = f"{partition} ends at {end} in epoch {epoch}, and had ended at {at_least}"
         self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, sentence)
 
-    def delete(self, partition: Partition, before: int) -> None:
+    def delete(self, partition: TopicPartition, before: int) -> None:
         """DeleteRecords is about to be sent."""
         self._deleted[partition] = max(before, self._deleted.get(partition, 0))
 
+    def require_deleted(self, partition: TopicPartition, before: int) -> None:
+        """Require that the acknowledged records below offset `before` are absent at the end."""
+        self._note("deleted", *partition, before)
+        for value, place in self.acknowledged.items():
+            if (place.topic, place.partition) == partition and place.offset < before:
+                self._must_be_gone[place] = value
+
     # -- groups -----------------------------------------------------------------------------------
 
-    def commit(self, group: str, partition: Partition, offset: int) -> None:
+    def commit(self, group: str, partition: TopicPartition, offset: int) -> None:
         """OffsetCommit has succeeded."""
         self._note("offset", group, *partition, offset)
         key = (group, partition)
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
 
-    def judge_offsets(self, group: str, found: Mapping[Partition, int]) -> None:
+    def judge_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
         """Compare the committed offsets with those that the coordinator has at the end."""
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
@@ -190,6 +205,8 @@ class ClientHistory:
                 twice = f"{name} is at {places.get(value)} and at {place}"
                 verdict.require(value not in places, ORDER, twice)
             places[value] = place
+            if self._must_be_gone.get(place) == value:
+                verdict.violate(DELETED, f"{name} was deleted, but is back at {place}")
         for value, place in self.acknowledged.items():
             idempotent = self.sent[value].idempotent and not self.may_be_gone(value, place)
             if place.topic == topic and idempotent:
@@ -222,7 +239,7 @@ class ClientHistory:
         return log.may_have_come_back(place.offset)
 
     def _judge_order(self, found: dict[Place, bytes]) -> None:
-        last: dict[tuple[str, Partition], int] = {}
+        last: dict[tuple[str, TopicPartition], int] = {}
         for place in sorted(found):
             value = found[place]
             sent = self.sent.get(value)

@@ -46,6 +46,7 @@ class FaultInjector:
         self._loop = loop
         self._nodes = nodes
         self.clients: list[str] = []
+        self.clients_are_peers = False
         self._metadata = metadata
         self._parameters = parameters
         self._findings = findings
@@ -172,6 +173,8 @@ class FaultInjector:
             node.machine.wall_offset_s += (random() - 0.5) * 7_200
 
     def _others(self, machine: str) -> list[str]:
+        if self.clients_are_peers:
+            return self.clients
         return [n.machine.name for n in self._nodes.values() if n.machine.name != machine]
 
     def _one_link(self, machine: str, random: Callable[[], float]) -> list[Pair]:

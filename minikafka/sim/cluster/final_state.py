@@ -3,7 +3,8 @@
 import asyncio
 from typing import Final
 
-from minikafka.sim.cluster.client_history import Partition, Place
+from minikafka.protocol.types import TopicPartition
+from minikafka.sim.cluster.client_history import Place
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
 from minikafka.sim.contents import read_to_the_ends
 from minikafka_client import Admin
@@ -18,7 +19,7 @@ async def read_all(bootstrap: str, topic: str) -> dict[Place, bytes]:
     return {Place(topic, *at): value for at, value in found.items()}
 
 
-async def offsets_of(bootstrap: str, group: str) -> dict[Partition, int]:
+async def offsets_of(bootstrap: str, group: str) -> dict[TopicPartition, int]:
     """The committed offsets of a group; retries until it succeeds."""
     while True:
         try:

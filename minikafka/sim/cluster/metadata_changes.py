@@ -1,13 +1,12 @@
 """Checks every change of the committed metadata: who is elected leader, who joins an ISR."""
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import NO_LEADER, MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.partition_checker import PartitionChecker
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
-
-_Name = tuple[str, int]
 
 _FROM_THE_ISR = "leaders come from the ISR"
 
@@ -25,7 +24,7 @@ class MetadataChangeChecker:
         self._truth = partitions
         self._unclean_shutdowns = unclean_shutdowns
         self._findings = findings
-        self._partitions: dict[_Name, PartitionImage] = {}
+        self._partitions: dict[TopicPartition, PartitionImage] = {}
         self._fenced: dict[int, tuple[int, bool, bool]] = {}
         metadata.after.append(self._replayed)
 
@@ -64,7 +63,11 @@ class MetadataChangeChecker:
             self._findings.tell(f"broker {broker_id} is about to stop")
 
     def _changed(
-        self, image: MetadataImage, name: _Name, before: PartitionImage, after: PartitionImage
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        before: PartitionImage,
+        after: PartitionImage,
     ) -> None:
         reach = self._findings.reach
         self._findings.tell(f"{name[0]}-{name[1]}: {_difference(before, after)}")
@@ -99,13 +102,17 @@ class MetadataChangeChecker:
         if after.leader not in (*before.isr, *before.elr) and not reported:
             self._elected_from_outside(image, name, before, after)
 
-    def _joined(self, image: MetadataImage, name: _Name, members: set[int]) -> None:
+    def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:
         key = (image.topics[name[0]].topic_id, name[1])
         for member in sorted(members):
             self._truth.joined(key, f"{name[0]}-{name[1]}", member)
 
     def _elected_from_outside(
-        self, image: MetadataImage, name: _Name, before: PartitionImage, after: PartitionImage
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        before: PartitionImage,
+        after: PartitionImage,
     ) -> None:
         """The new leader was in neither ISR nor ELR."""
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"

@@ -16,7 +16,8 @@ from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.log_files import Batch, LogReader, holds, log_end, surely_has_identity
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
-from minikafka.sim.node import LOG_DIR, BrokerNode
+from minikafka.sim.disk import SimDisk
+from minikafka.sim.node import BrokerNode
 
 _ALL: Final = 1 << 62
 _AGREE: Final = "replicas agree below the high watermark"
@@ -130,6 +131,10 @@ class PartitionChecker:
         """The committed records of a partition."""
         return self.logs.get(key) or self.logs.setdefault(key, CommittedLog())
 
+    def _files(self, node_id: int, name: str) -> tuple[SimDisk, str]:
+        node = self._nodes[node_id]
+        return node.disk, node.partition_dir(name)
+
     def leads(self, node_id: int, key: TopicIdPartition, name: str, epoch: int) -> None:
         """A node has become leader of a partition."""
         first = self.leaders.setdefault((key, epoch), node_id)
@@ -164,7 +169,7 @@ class PartitionChecker:
         known[epoch] = max(known.get(epoch, 0), high_watermark)
         reader = self._readers.get((node_id, key))
         if reader is None:
-            reader = LogReader(self._nodes[node_id].disk, f"{LOG_DIR}/{name}")
+            reader = LogReader(*self._files(node_id, name))
             self._readers[node_id, key] = reader
         for batch in reader.below(high_watermark):
             self._pass(node_id, key, name, batch, epoch)
@@ -231,7 +236,7 @@ class PartitionChecker:
         for member in image.isr:
             if not durable and self._unclean_shutdowns.has_died(member):
                 continue  # it leaves the ISR before it is back
-            disk, directory = self._nodes[member].disk, f"{LOG_DIR}/{name}"
+            disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
                 not durable or surely_has_identity(disk, directory)
             ):
@@ -256,7 +261,7 @@ class PartitionChecker:
             broker
             for broker in image.replicas
             if self._unclean_shutdowns.has_lost_power(broker)
-            or holds(self._nodes[broker].disk, f"{LOG_DIR}/{name}", batch, surely=False)
+            or holds(*self._files(broker, name), batch, surely=False)
         ]
         sentence = f"{name} offset {batch.header.base_offset}: {holders} of {image.replicas}"
         self._findings.require(
@@ -269,7 +274,7 @@ class PartitionChecker:
             return
         safe_end, end = (
             self.log(key).safe_end,
-            log_end(self._nodes[member].disk, f"{LOG_DIR}/{name}"),
+            log_end(*self._files(member, name)),
         )
         sentence = f"{member} joins that of {name} with {end}, committed are {safe_end}"
         self._findings.require(end >= safe_end, "the ISR holds what is committed", sentence)
@@ -278,7 +283,7 @@ class PartitionChecker:
         """An unclean election: all records from the first difference between the new leader's log
         and the committed one may be lost."""
         known, end = self.log(key).batches, 0
-        for header, _ in LogReader(self._nodes[leader].disk, f"{LOG_DIR}/{name}").below(_ALL):
+        for header, _ in LogReader(*self._files(leader, name)).below(_ALL):
             same = known.get(header.base_offset)
             if same is None or same[:3] != _identity(header):
                 break

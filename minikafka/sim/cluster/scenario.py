@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from minikafka.sim.cluster import single_broker
 from minikafka.sim.cluster.administrators import Administrator, Creator
 from minikafka.sim.cluster.client_history import ClientHistory
 from minikafka.sim.cluster.clients import (
@@ -33,10 +34,13 @@ _STAGGER_S: Final = 0.3
 class ClusterScenario:
     """The SDK's producers, consumers and administrators on a cluster."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, *, is_single_broker: bool = False) -> None:
         self._cluster = cluster
         self.history = ClientHistory(
             cluster.metadata.image, cluster.partitions, cluster.findings, cluster.loop.note
+        )
+        self._single_broker = (
+            single_broker.SingleBroker(cluster, self.history) if is_single_broker else None
         )
 
     async def run(self, schedule: list[Fault]) -> None:
@@ -57,7 +61,11 @@ class ClusterScenario:
             app.stop()
         await cluster.within(SETTLES_S, [creating, *tasks], "clients cannot go on")
         await cluster.recover()
-        if not cluster.findings.violations:
+        if self._single_broker is not None:
+            self._single_broker.crash_before_final_check()
+            await cluster.until(SETTLES_S, cluster.who_is_down)
+        # Reading a broken cluster takes long and adds little. A single broker is quick to read.
+        if not cluster.findings.violations or self._single_broker is not None:
             last = loop.machine("last").start(self._compare)
             await cluster.within(SETTLES_S, [last], "the logs cannot be read")
 
@@ -103,7 +111,8 @@ def run_cluster(
     *,
     topology: str | None = None,
     order: Order = "hosts",
-    faults: Sequence[str] = FAULTS,
+    faults: Sequence[str] | None = None,
+    durability: single_broker.Durability = "page-cache",
     keep: Sequence[int] | None = None,
     with_trace: bool = False,
     until_violated: bool = False,
@@ -112,14 +121,19 @@ def run_cluster(
     """Run one cluster to its end; with `until_violated` to the first violation. `keep` has the
     numbers of the faults that are injected, None for all. With `light` producers write little
     between the faults."""
+    is_single_broker = topology == single_broker.TOPOLOGY
+    if faults is None:
+        faults = single_broker.FAULTS if is_single_broker else FAULTS
     with simulation(f"cluster {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         parameters = random_parameters(loop.stream("climate").random, topology, faults)
+        if is_single_broker:
+            parameters = single_broker.adapt_parameters(parameters, durability)
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         if light:
             parameters = _lightened(parameters, schedule)
         cluster = SimCluster(loop, parameters)
-        scenario = ClusterScenario(cluster)
+        scenario = ClusterScenario(cluster, is_single_broker=is_single_broker)
         cluster.play(scenario.run(schedule), until_violated=until_violated)
         history = scenario.history
         lost = sum(history.may_be_lost(*entry) for entry in history.acknowledged.items())

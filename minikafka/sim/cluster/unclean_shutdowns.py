@@ -12,7 +12,7 @@ from collections.abc import Callable
 from minikafka.server.metadata.image import PartitionImage
 from minikafka.sim.cluster.log_files import sure_end, surely_has_identity
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
-from minikafka.sim.node import LOG_DIR, BrokerNode
+from minikafka.sim.node import BrokerNode
 
 
 class UncleanShutdowns:
@@ -44,7 +44,7 @@ class UncleanShutdowns:
         disk = self._nodes[broker_id].disk
         for topic, index, partition in self._metadata.image.partitions():
             if broker_id in partition.replicas:
-                directory = f"{LOG_DIR}/{topic.name}-{index}"
+                directory = self._nodes[broker_id].partition_dir(f"{topic.name}-{index}")
                 end = sure_end(disk, directory) if surely_has_identity(disk, directory) else 0
                 self._sure[broker_id, (topic.topic_id, index)] = end
 

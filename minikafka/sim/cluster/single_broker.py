@@ -1,0 +1,165 @@
+"""Additions to the cluster scenario for `--nodes 1`: two storage faults and a durability check.
+
+A single broker has no replica to fall back on, so its guarantees depend on its disk alone.
+"""
+
+import asyncio
+from typing import Final, Literal
+
+from minikafka.sim.cluster.client_history import ClientHistory, Place, name_of
+from minikafka.sim.cluster.clients import API_TIMEOUT_MS
+from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.parameters import ClusterParameters, Random
+from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
+from minikafka_client import Admin
+from minikafka_client.errors import ClientError
+from minikafka_client.fetched import TopicPartition
+from minikafka_client.offsets import LATEST
+
+Durability = Literal["page-cache", "fsync"]
+"""`fsync` sets flush.messages=1 on the topics. `page-cache` is Kafka's default, with which a
+power loss may lose unflushed records but a kill may not."""
+
+TOPOLOGY: Final = "1"
+FAULTS: Final = (
+    "kill",
+    "power",
+    "kill at an operation",
+    "power at an operation",
+    "clean stop",
+    "pause",
+    "cut",
+    "reset",
+    "full disk",
+    "failing append",
+    "failing fsync",
+    "slow disk",
+)
+MISSING_DISK: Final = "missing disk"
+KILL_AFTER_DELETION: Final = "kill after deletion"
+STORAGE_FAULTS: Final = (MISSING_DISK, KILL_AFTER_DELETION)
+"""These faults are injected only if `--faults` names them."""
+DURABLE: Final = "confirmed data survives any power loss"
+
+_METADATA_LOG: Final = "__cluster_metadata-0"
+_UNMOUNTED: Final = "/unmounted"
+_LONGEST_RUN_WITHOUT_DISK_S: Final = 4.0
+_RETRY_DELAY_S: Final = 0.3
+_MOUNT_POINT_SHARE: Final = 0.7
+_POWER_SHARE: Final = 0.3
+
+
+def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> ClusterParameters:
+    """Return the parameters of a seed, adapted to a single broker.
+
+    There is no failover to wait for, so the faults are shorter and closer together than in a
+    cluster. Values are larger, so that a power loss tears more batches.
+    """
+    settings = dict(parameters.settings)
+    if MISSING_DISK in parameters.faults:
+        settings["log.dirs"] = f"{LOG_DIR},{SECOND_LOG_DIR}"
+    return parameters._replace(
+        settings=settings,
+        topics=tuple(topic._replace(durable=durability == "fsync") for topic in parameters.topics),
+        faults_for_s=parameters.faults_for_s / 4,
+        longest_fault_s=3.0,
+        restart_s=min(parameters.restart_s, 0.5),
+        value_bytes=2 * parameters.value_bytes,
+    )
+
+
+class SingleBroker:
+    """Adds the storage faults and the durability check to a cluster of one node."""
+
+    def __init__(self, cluster: SimCluster, history: ClientHistory) -> None:
+        self._cluster = cluster
+        self._history = history
+        (self._node,) = cluster.nodes.values()
+        self._durable_topics = {topic.name for topic in cluster.parameters.topics if topic.durable}
+        self._durable_records: set[tuple[Place, bytes]] = set()
+        self._disk_swap = asyncio.Lock()
+        self._fault_count = 0
+        if not cluster.parameters.dynamic_voters:
+            # A single broker is usually started on an empty directory, which it formats itself.
+            self._node.replace_files({})
+        history.on_topic_created = self._require_durable_topic
+        history.on_record_confirmed = self._require_durable_record
+        injector = cluster.fault_injector
+        injector.clients_are_peers = True
+        injector.workload_faults[MISSING_DISK] = self._start_without_second_disk
+        injector.workload_faults[KILL_AFTER_DELETION] = self._kill_after_deletion
+
+    def crash_before_final_check(self) -> None:
+        """Crash the broker once more, so that the final check reads what recovery has restored."""
+        if self._cluster.parameters.fault_count:
+            self._node.crash(power=self._cluster.loop.stream("end").random() < 0.5)
+
+    # -- durability -------------------------------------------------------------------------------
+
+    def _require_durable_topic(self, topic: str) -> None:
+        if topic.encode() not in self._node.sure_batches(_METADATA_LOG):
+            message = f"topic {topic} was created, but a power loss could undo the creation"
+            self._cluster.findings.violate(DURABLE, message)
+
+    def _require_durable_record(self, value: bytes, place: Place, verb: str) -> None:
+        if place.topic not in self._durable_topics or (place, value) in self._durable_records:
+            return
+        if self._disk_swap.locked() or self._history.may_be_gone(value, place):
+            return  # The segment may have been unmounted or deleted since the broker responded.
+        if self._node.surely_holds(f"{place.topic}-{place.partition}", place.offset, value):
+            self._durable_records.add((place, value))
+        else:
+            message = f"{name_of(value)} was {verb} at {place}, but is not durable"
+            self._cluster.findings.violate(DURABLE, message)
+
+    # -- storage faults ---------------------------------------------------------------------------
+
+    async def _start_without_second_disk(self, random: Random) -> None:
+        """Start the broker once or twice without its second disk, then mount the disk again."""
+        async with self._disk_swap:
+            await self._kill_when_running()
+            mount = self._node.disk.mount()
+            mount.rename(SECOND_LOG_DIR, _UNMOUNTED)
+            if random() < _MOUNT_POINT_SHARE:
+                mount.mkdir(SECOND_LOG_DIR)
+            mount.fsync_dir_now("/")
+            for _ in range(1 + int(random() * 2)):
+                await asyncio.sleep(max(0.001, random() * _LONGEST_RUN_WITHOUT_DISK_S))
+                await self._kill_when_running()
+            mount = self._node.disk.mount()
+            if mount.exists(SECOND_LOG_DIR):
+                # Mounting the disk hides the files that were written below the mount point.
+                self._fault_count += 1
+                mount.rename(SECOND_LOG_DIR, f"/hidden-{self._fault_count}")
+            mount.rename(_UNMOUNTED, SECOND_LOG_DIR)
+            mount.fsync_dir_now("/")
+
+    async def _kill_when_running(self) -> None:
+        while self._node.down.is_set():  # noqa: ASYNC110 -- no event signals a start
+            await asyncio.sleep(0.01)
+        self._node.crash(power=False)
+
+    async def _kill_after_deletion(self, random: Random) -> None:
+        """Send DeleteRecords, and crash the broker as soon as the response arrives."""
+        self._fault_count += 1
+        machine = self._cluster.loop.machine(f"deleter-{self._fault_count}")
+        await machine.start(lambda: self._delete_records(random))
+        self._node.crash(power=random() < _POWER_SHARE)
+
+    async def _delete_records(self, random: Random) -> None:
+        topics = self._cluster.parameters.topics
+        topic = topics[int(random() * len(topics))]
+        partition = TopicPartition(topic.name, int(random() * topic.partitions))
+        share = random()
+        while True:
+            try:
+                async with Admin(self._node.address, api_timeout_ms=API_TIMEOUT_MS) as admin:
+                    found = await admin.list_offsets({partition: LATEST})
+                    before = int(share * (found[partition].offset + 1))
+                    self._history.delete(partition, before)
+                    await admin.delete_records({partition: before})
+            except ClientError:
+                await asyncio.sleep(_RETRY_DELAY_S)
+            else:
+                self._history.require_deleted(partition, before)
+                return
