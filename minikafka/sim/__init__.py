@@ -1,7 +1,7 @@
-"""A broker or a cluster, its clients and its faults in one interpreter, decided by one seed.
+"""Deterministic simulation of brokers, clients and faults in one interpreter.
 
-The code that runs here is the code of production. Replaced are the event loop (`loop`: time, the
-order of callbacks, connections), the disk (`disk`: what a kill and a loss of power leave), the wall
-clock and the random source; a run is repeated by its seed. `fault_injector` injects faults into a
-single broker, `cluster.fault_injector` into a cluster. `docs/simulation.md` describes the model.
+The simulation runs the production code, but replaces the event loop (`loop`: time, callback order
+and connections), the disk (`disk`: the data that survives a kill or a power loss), the wall clock
+and the random source. One seed determines all of them, so the same seed repeats the same run.
+`docs/simulation.md` describes the model.
 """

@@ -1,21 +1,7 @@
-"""`python -m minikafka.sim`: run seeds, and say how a failing one is run again.
+"""The command `python -m minikafka.sim`, which runs simulation seeds.
 
-python -m minikafka.sim --seed 7              one seed; the same digest in every run
-python -m minikafka.sim --seeds 2000          many, a line for each that fails, and a summary
-python -m minikafka.sim --nodes 3 --minutes 5 clusters of three, as many as the time allows
-python -m minikafka.sim --nodes any --minutes 60 --all-branches
-                                              and what matters must have happened in them
-python -m minikafka.sim --nodes 3 --seed 7 --shrink
-                                              the fewest of its faults with which it still fails
-python -m minikafka.sim --workload transactions --nodes any --seeds 1000
-                                              transactions and KIP-848 groups
-python -m minikafka.sim --workload queues --nodes any --seeds 1000
-                                              share groups and streams groups
-python -m minikafka.sim --workload rights --nodes any --seeds 1000
-                                              an authorizer, and ACLs that change
-python -m minikafka.sim --workload disks --nodes any --seeds 1000
-                                              voters that lose their disks, empty ones added
-python -m minikafka.sim --seed 7 --trace --log-level INFO
+For each failing seed, the command prints the violated guarantees and a command line that repeats
+the run. `docs/simulation.md` describes the options and has examples.
 """
 
 import argparse
@@ -54,11 +40,11 @@ _FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost
 
 
 def main() -> int:
-    """Run what the command line asks for; 1 if a seed failed."""
+    """Run the requested seeds. Return 1 if a seed fails or a required branch is not reached."""
     options = _options()
     shown = logging.StreamHandler()
     shown.setLevel(options.log_level)
-    # Errors are checked even when they are not shown.
+    # The checkers need the ERROR log records even when the user does not want to see them.
     logging.basicConfig(
         level=min(shown.level, logging.ERROR),
         handlers=[shown],
@@ -68,10 +54,12 @@ def main() -> int:
     started = time.perf_counter()
     is_one = options.seed is not None
     for seed in [options.seed] if is_one else _seeds(options, started):
-        # Collect once, when the whole world of the seed is garbage: its memory is then reused.
+        # Garbage is collected once per seed, when all objects of the run have become unreachable.
+        # The next seed then reuses their memory.
         gc.disable()
         outcome = run(seed, options)
-        gc.collect(0 if len(outcomes) % 20 else 2)  # finalizers let some outlive a collection
+        # A full collection is needed now and then, because finalizers keep some objects alive.
+        gc.collect(0 if len(outcomes) % 20 else 2)
         gc.enable()
         # The traces and timelines of thousands of seeds would fill the memory.
         outcomes.append(outcome._replace(trace=[], story=[]))
@@ -91,7 +79,7 @@ def main() -> int:
 
 
 def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
-    """One seed."""
+    """Run one seed with the workload and the faults that the command line selects."""
     known = _FAULTS.get(options.workload, CLUSTER_FAULTS)
     only_by_name: tuple[str, ...] = ()
     if options.nodes == ONE_NODE and options.workload == RECORDS:
@@ -210,7 +198,7 @@ def _tell_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
 
 
 def command(seed: int, options: argparse.Namespace) -> str:
-    """How to run a seed again."""
+    """Return the command line that repeats the run of `seed`."""
     flags = f"--order {options.order}"
     if options.workload != RECORDS:
         flags = f"--workload {options.workload} --nodes {options.nodes} {flags}"

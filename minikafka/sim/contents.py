@@ -1,4 +1,4 @@
-"""What a topic holds, as a new consumer sees it."""
+"""Reads the whole content of a topic with a new consumer."""
 
 import asyncio
 from typing import Final
@@ -13,8 +13,10 @@ _RETRY_DELAY_S: Final = 0.3
 async def read_to_the_ends(
     bootstrap: str, topic: str, patience_ms: float
 ) -> dict[tuple[int, int], bytes]:
-    """The values by (partition, offset), from the start of the logs to their ends; again until it
-    works. Raises SimulationError for a damaged batch."""
+    """Return all values of a topic by (partition, offset), retrying until the read succeeds.
+
+    Raises `SimulationError` if a batch is corrupt.
+    """
     while True:
         try:
             return await _read(bootstrap, topic, patience_ms)

@@ -1,5 +1,6 @@
-"""What survives the processes of a simulated machine: files, directories, and the disk's speed and
-faults. Processes use it through `SimDisk.mount`.
+"""The storage device of a simulated machine: its files, directories, speed and faults.
+
+The device outlives the machine's processes, which access it through `SimDisk.mount`.
 """
 
 import errno
@@ -13,7 +14,9 @@ from minikafka.sim.inode import PAGE, DirectoryNode, FileNode, Loss
 from minikafka.sim.names import Names, os_error
 
 CrashTiming = Literal["before", "within", "after"]
-"""When a crash falls, seen from an operation; within an append a part of it is written."""
+"""When a crash happens relative to a disk operation. A crash within an append writes part of the
+data.
+"""
 
 _READS: Final = frozenset(("open", "pread", "scan"))
 _DEFAULT_CAPACITY: Final = 1 << 40
@@ -21,7 +24,11 @@ _DEFAULT_WALL_MS: Final = 1_700_000_000_000
 
 
 class Fault:
-    """An error that operations meet: `times` of them (None: all), after `after` that pass."""
+    """An error injected into disk operations.
+
+    The first `after` matching operations succeed. Then `times` operations fail, or all of them if
+    `times` is None.
+    """
 
     __slots__ = ("after", "error", "operation", "path", "times")
 
@@ -35,7 +42,7 @@ class Fault:
         self.times = times
 
     def strikes(self, operation: str, path: str) -> bool:
-        """Whether this call meets it; counts down."""
+        """Count a call of `operation` on `path`, and return whether the call must fail."""
         if operation != self.operation or not path.startswith(self.path) or self.times == 0:
             return False
         if self.after > 0:
@@ -47,13 +54,18 @@ class Fault:
 
 
 class SimDevice:
-    """What survives processes. `operations` counts what changed something since it was made.
+    """A simulated storage device, whose content outlives processes.
 
-    Speed: `write_s`, `read_s` and `bytes_per_s` block the process (through `stall`), `flush_s` is
-    awaited, half of it to one and a half times by seed. `loss` says what a loss of power does.
-    `on_crash(power)` is called when a crash point is reached, and has to call `crash`; by default
-    that is all that happens. `note` gets every change, for the trace. `pretends` after a failed
-    flush, until the power goes: what is read need not be on the platter, and no flush brings it.
+    Attributes:
+        operations: The number of modifying operations so far.
+        write_s, read_s, bytes_per_s: The cost of reads and writes, which block the process through
+        `stall`.
+        flush_s: The mean duration of an fsync. Each fsync takes 0.5 to 1.5 times as long.
+        loss: What a power loss does to unsynced writes.
+        on_crash: Called with `power` when a crash point is reached. It must call `crash`.
+        note: Called with every modification, for the trace.
+        pretends: True from a failed fsync until the next power loss. During that time, reads may
+            return data that is not durable and that no later fsync will make durable.
     """
 
     def __init__(
@@ -78,20 +90,20 @@ class SimDevice:
         self._crash_point: tuple[int, bool, CrashTiming] | None = None
         self.names = Names(self.new_directory())
 
-    # -- what is left -----------------------------------------------------------------------------
+    # -- durability and crashes -------------------------------------------------------------------
 
     def surely(self, path: str) -> bytes | None:
-        """What every loss of power now would leave of a file; None if the file might be gone."""
+        """Return the file content that would survive any power loss, or None if the file might not."""
         node = self.names.surely(path)
         return node.surely() if isinstance(node, FileNode) else None
 
     def surely_size(self, path: str) -> int:
-        """The size of what every loss of power leaves of a file; 0 if it might be gone."""
+        """Return how many bytes of a file would survive any power loss, or 0 if the file might not."""
         node = self.names.surely(path)
         return node.surely_size() if isinstance(node, FileNode) else 0
 
     def crash(self, power: bool) -> None:
-        """End of the process, by a kill or by loss of power. Its mounts and files are dead."""
+        """Simulate a kill or a power loss. Existing mounts and open files become unusable."""
         self.life += 1
         self._crash_point = None
         self.locks.clear()
@@ -111,17 +123,20 @@ class SimDevice:
         self.note("crash", power, self.used)
 
     def crash_at(self, operation: int, *, power: bool, moment: CrashTiming = "before") -> None:
-        """Crash at the n-th operation from now on (1 is the next), which raises ProcessGone."""
+        """Schedule a crash at the n-th modifying operation from now, where 1 is the next operation.
+
+        That operation raises `ProcessGone`.
+        """
         assert operation > 0, "operations count from 1"
         self._crash_point = (self.operations + operation, power, moment)
 
     def cancel_crash(self) -> None:
-        """No crash point any more."""
+        """Cancel the crash that `crash_at` has scheduled."""
         self._crash_point = None
 
     @property
     def crash_is_due(self) -> bool:
-        """Whether a crash point is set and not reached."""
+        """Whether a crash is scheduled and has not happened yet."""
         return self._crash_point is not None
 
     # -- faults -----------------------------------------------------------------------------------
@@ -135,30 +150,31 @@ class SimDevice:
         after: int = 0,
         times: int | None = 1,
     ) -> None:
-        """Let calls of an operation on paths that begin with `path` fail until `heal`.
+        """Make `operation` fail on paths that begin with `path`.
 
-        Operations: open create append pread truncate fsync fsync_dir mkdir rmdir rename unlink,
-        and scan for stat and listdir.
+        The first `after` calls succeed. The next `times` calls fail, or all calls until `heal` if
+        `times` is None. The operations are open, create, append, pread, truncate, fsync, fsync_dir,
+        mkdir, rmdir, rename, unlink, and scan (which covers stat and listdir).
         """
         self.faults.append(Fault(operation, path, error, after, times))
 
     def heal(self) -> None:
-        """End all faults; what they destroyed stays destroyed."""
+        """Remove all injected errors. Data that was lost because of them stays lost."""
         self.faults.clear()
 
     def flip(self, path: str, position: int, mask: int = 1) -> None:
-        """Bit rot: change a byte of a file, in what is read and on the platter."""
+        """Simulate bit rot by flipping bits of one byte, both in the page cache and on the disk."""
         self.names.file(path).flip(position, mask)
 
     # -- for mounts -------------------------------------------------------------------------------
 
     def require_life(self, life: int) -> None:
-        """Raises ProcessGone for whoever was mounted before the last crash."""
+        """Raise `ProcessGone` if the caller mounted the disk before the last crash."""
         if life != self.life:
             raise ProcessGone("the disk is used by a dead process")
 
     def begin(self, life: int, operation: str, path: str) -> None:
-        """Before every call's effect: the process must live, a fault may strike, a crash fall."""
+        """Start an operation, and raise if the process is dead or a crash or an error is due."""
         self.require_life(life)
         if operation not in _READS:
             self.operations += 1
@@ -170,12 +186,15 @@ class SimDevice:
                 raise os_error(fault.error, path)
 
     def end(self) -> None:
-        """After the effect of a change."""
+        """Finish a modifying operation, and crash if a crash is scheduled after it."""
         if self._crash_point is not None:
             self._crash_if("after")
 
     def append_in_part(self, node: FileNode, position: int, data: bytes) -> None:
-        """Before an append: a crash within it leaves a first part, whole pages of it."""
+        """Write a prefix of `data` and crash, if a crash is scheduled within this append.
+
+        The prefix ends at a page boundary.
+        """
         if self._crash_point is not None and self._is_due("within"):
             pages = (position + len(data)) // PAGE - position // PAGE
             end = (position // PAGE + int(self.random.random() * (pages + 1))) * PAGE
@@ -183,22 +202,22 @@ class SimDevice:
             self._crash_if("within")
 
     def claim(self, size: int, path: str) -> None:
-        """Take space; a disk that has not enough is full."""
+        """Allocate `size` bytes, or raise ENOSPC if the disk does not have enough free space."""
         if self.used + size > self.capacity:
             raise os_error(errno.ENOSPC, path)
         self.used += size
 
     def flush_latency(self) -> float:
-        """How long this fsync takes, in seconds."""
+        """Draw the duration of one fsync, in seconds."""
         return self.flush_s * (0.5 + self.random.random()) if self.flush_s else 0.0
 
     def new_file(self) -> FileNode:
-        """A file without a name."""
+        """Create a file that is not linked into any directory yet."""
         self._numbers += 1
         return FileNode(self._numbers, self.wall_ms())
 
     def new_directory(self) -> DirectoryNode:
-        """A directory without a name."""
+        """Create a directory that is not linked into any parent yet."""
         self._numbers += 1
         return DirectoryNode(self._numbers, self.wall_ms())
 
@@ -206,7 +225,7 @@ class SimDevice:
         point = self._crash_point
         if point is None or self.operations < point[0]:
             return False
-        # Only an append has an inside; elsewhere the crash falls after.
+        # Only an append can be interrupted. For other operations, "within" acts like "after".
         return point[2] == moment or (moment == "after" and self.operations >= point[0])
 
     def _crash_if(self, moment: CrashTiming) -> None:
@@ -219,8 +238,8 @@ class SimDevice:
 
 
 def _no_time(seconds: float) -> None:
-    """A disk outside a simulated loop costs no time."""
+    """Do nothing, because disk operations take no time outside a simulated loop."""
 
 
 def _no_note(*event: object) -> None:
-    """A disk outside a simulated loop leaves no trace."""
+    """Do nothing, because there is no trace outside a simulated loop."""

@@ -1,19 +1,20 @@
-"""The disk of a simulated machine: its speed, its faults, its crashes, and what they leave.
+"""The disk of a simulated machine, with configurable speed, faults and crashes.
 
     disk = SimDisk(seed=7)
-    mount = disk.mount()                  # the `Disk` of one process, for as long as it lives
-    disk.crash_at(13, power=True)         # ... or disk.crash(power=True) at a moment of your own
+    mount = disk.mount()              # the `Disk` of one process, valid until the next crash
+    disk.crash_at(13, power=True)     # or call disk.crash(power=True) at any moment
     try:
         run(mount)
     except ProcessGone:
-        recover(disk.mount())             # the next process finds what was left
+        recover(disk.mount())         # the next process sees the data that survived
 
-It works without a simulated loop as well: synchronous calls are plain, awaited ones use the timers
-of whatever loop runs and take no time unless latencies are set.
+The disk also works without a simulated loop. Awaited calls then use the timers of the running loop,
+and take no time unless latencies are set.
 
-**Kill** (`power=False`): the page cache survives; of the append it fell into a first part may stay.
-**Loss of power**: see `inode` and `names`. `surely(path)` is what every loss of power would leave;
-a checker compares promises with it at the moment they are made.
+After a kill (`power=False`), the page cache survives, and an interrupted append may leave a prefix
+of its data. The modules `inode` and `names` describe the effects of a power loss. `surely(path)`
+returns the content that would survive any power loss, so a checker can verify a durability
+guarantee at the moment when the broker gives it.
 """
 
 from minikafka.sim.device import CrashTiming as CrashTiming
@@ -22,8 +23,8 @@ from minikafka.sim.mount import Mount
 
 
 class SimDisk(SimDevice):
-    """A device that can be mounted."""
+    """A simulated storage device that processes can mount."""
 
     def mount(self) -> Mount:
-        """The disk as a process sees it until the next crash."""
+        """Return a process's view of the disk, which is valid until the next crash."""
         return Mount(self)

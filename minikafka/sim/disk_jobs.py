@@ -1,4 +1,4 @@
-"""Disk operations of several steps, between which a crash may fall."""
+"""Disk operations that consist of several steps, so that a crash can happen between the steps."""
 
 import posixpath
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from minikafka.sim.inode import DirectoryNode, FileNode
 
 
 class DiskJobs:
-    """The jobs of one mount. Each yields the duration of its next step in seconds."""
+    """The multi-step operations of one mount. Each yields the duration of its next step in seconds."""
 
     __slots__ = ("_disk", "_life", "_mount")
 
@@ -34,7 +34,7 @@ class DiskJobs:
             yield from self.flush_names(posixpath.dirname(path), self._disk.names.changes)
 
     def flush_names(self, path: str, before: int) -> Iterator[float]:
-        """Make durable the changes of a directory that are numbered below `before`."""
+        """Make a directory's changes durable, up to but excluding change number `before`."""
         directory = self._disk.names.directory(path)
         yield self._disk.flush_latency()
         self._disk.begin(self._life, "fsync_dir", path)
@@ -42,7 +42,7 @@ class DiskJobs:
         self._disk.end()
 
     def sync_paths(self, paths: tuple[str, ...]) -> Iterator[float]:
-        """Make these files durable, and then their directories."""
+        """Make the given files durable, and then the directories that contain them."""
         names = self._disk.names
         for path in paths:
             node = names.find(path)
@@ -55,7 +55,7 @@ class DiskJobs:
                 yield from self.flush_names(directory, names.changes)
 
     def remove(self, paths: tuple[str, ...]) -> Iterator[float]:
-        """Remove files and whole directories; absent ones are no error."""
+        """Remove files and whole directories, ignoring paths that do not exist."""
         for path in paths:
             with suppress(FileNotFoundError):
                 if isinstance(self._disk.names.find(path), DirectoryNode):

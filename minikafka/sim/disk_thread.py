@@ -1,7 +1,7 @@
-"""A thread of a disk, played by timers of the running loop.
+"""Simulates a background disk thread with the timers of the running event loop.
 
-A job is an iterator of the seconds that pass until its next step. Whoever awaits it may be
-cancelled; the job goes on, as work in a thread does.
+A job is an iterator that yields the seconds until its next step. If the task that awaits a job is
+cancelled, the job continues, as work in a real thread does.
 """
 
 import asyncio
@@ -12,7 +12,10 @@ from minikafka.sim.errors import ProcessGone
 
 
 class Job:
-    """Steps, and who waits for the last; `exclusive` ones hold what synchronous calls need."""
+    """The steps of a disk job, and the future that completes after the last step.
+
+    Synchronous disk calls must wait for an `exclusive` job that has already started.
+    """
 
     __slots__ = ("ended", "exclusive", "future", "started", "steps")
 
@@ -26,7 +29,7 @@ class Job:
         self.ended = False
 
     def end(self, error: BaseException | None) -> None:
-        """Tell whoever still waits."""
+        """Mark the job as finished, and complete its future unless the future was cancelled."""
         self.ended = True
         if not self.future.done():
             if error is None:
@@ -36,18 +39,18 @@ class Job:
 
 
 class DiskThread:
-    """Jobs in the order in which they came, one at a time."""
+    """Runs disk jobs one at a time, in the order of submission."""
 
     __slots__ = ("_jobs", "_require_life", "_timer")
 
     def __init__(self, require_life: Callable[[], None]) -> None:
-        """`require_life` raises ProcessGone once the process is dead."""
+        """Create the thread. `require_life` must raise `ProcessGone` once the process is dead."""
         self._require_life = require_life
         self._jobs: deque[Job] = deque()
         self._timer: asyncio.Handle | None = None
 
     async def run(self, steps: Iterator[float], exclusive: bool = False) -> None:
-        """Do the steps after everything handed over before; raises what they raise."""
+        """Run `steps` after all earlier jobs, and propagate any error that a step raises."""
         loop = asyncio.get_running_loop()
         job = Job(steps, loop.create_future(), exclusive)
         self._jobs.append(job)
@@ -56,27 +59,27 @@ class DiskThread:
         await job.future
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
-        """Do all steps in this call; a replacement under way in the thread comes first."""
+        """Run `steps` synchronously, after finishing an exclusive job that is in progress."""
         self.finish_exclusive(stall)
         for seconds in steps:
             stall(seconds)
 
     def finish(self, stall: Callable[[float], None]) -> None:
-        """Do all that is left in this call."""
+        """Run all remaining jobs synchronously."""
         while self._jobs:
             stall(self._step() or 0.0)
 
     def finish_exclusive(self, stall: Callable[[float], None]) -> None:
-        """Do an exclusive job that has begun to its end in this call."""
+        """Finish the current job synchronously if it is exclusive and has started."""
         job = self._jobs[0] if self._jobs else None
         while job is not None and job.exclusive and job.started and not job.ended:
             stall(self._step() or 0.0)
 
     def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
-        """One step of the first job; the rest after the time it takes."""
+        """Run one step of the first job, and schedule the next step."""
         self._timer = None
         if not self._jobs:
-            return  # done meanwhile by somebody who could not wait
+            return  # A synchronous call has already finished the job.
         seconds = self._step()
         if self._jobs:
             if seconds:
@@ -85,7 +88,7 @@ class DiskThread:
                 self._timer = loop.call_soon(self._turn, loop)
 
     def _step(self) -> float | None:
-        """Seconds until the next step of this job; None when it has ended."""
+        """Run one step, and return the seconds until the next step or None if the job has finished."""
         job = self._jobs[0]
         job.started = True
         try:

@@ -1,28 +1,29 @@
-"""What a simulation itself has to say: its loud ends, and the end of a process."""
+"""The exceptions that abort a simulation or signal the death of a simulated process."""
 
 
 class SimulationError(Exception):
-    """The simulation noticed a breach of its own rules; the text says which."""
+    """The simulation cannot continue. The message gives the reason."""
 
 
 class Deadlock(SimulationError):
-    """Nothing is ready and no timer is set, yet somebody waits."""
+    """Tasks are still waiting, but no callback is ready and no timer is set."""
 
 
 class Runaway(SimulationError):
-    """Callbacks follow each other and time stands still."""
+    """Callbacks keep scheduling each other, and the loop never becomes idle."""
 
 
 class VirtualTimeout(SimulationError):
-    """The scenario has used up its virtual time."""
+    """The scenario has exceeded its limit of virtual time."""
 
 
 class Enough(SimulationError):
-    """A promise is broken, and nobody asked for more than the first."""
+    """Stops a run at the first violated guarantee when the caller needs no further violations."""
 
 
 class ProcessGone(BaseException):
-    """Code of a dead process has touched the world.
+    """Raised when the code of a crashed process accesses the simulated disk.
 
-    Not an `Exception`: nothing that handles errors may take the end of the process for one.
+    This class does not derive from `Exception`, so that no error handler can mistake the death of
+    its process for a recoverable error.
     """

@@ -1,4 +1,4 @@
-"""An open file of a simulated disk, and a lock file."""
+"""Open files and lock files on a simulated disk."""
 
 import errno
 from collections.abc import Iterator, Sequence
@@ -11,7 +11,7 @@ from minikafka.sim.inode import FileNode, Flush
 
 
 class SimFile:
-    """A `DataFile`: the process's view of a file, with pins as the real one has."""
+    """The simulated implementation of `DataFile`, including its support for pinned regions."""
 
     __slots__ = ("_cuts", "_disk", "_ended", "_life", "_node", "_pins", "_thread", "path", "size")
 
@@ -27,7 +27,7 @@ class SimFile:
         self._cuts: list[int] = []
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Write all buffers at the end; returns the position of the first byte."""
+        """Append all buffers to the file, and return the position of the first byte written."""
         position = self.size
         self._begin("append")
         data = b"".join(buffers)
@@ -43,13 +43,13 @@ class SimFile:
         return position
 
     def pread(self, size: int, position: int) -> bytes:
-        """Up to `size` bytes from `position`."""
+        """Read up to `size` bytes, starting at `position`."""
         self._begin("pread")
         self._disk.stall(self._disk.read_s)
         return bytes(self._node.data[position : position + size])
 
     def truncate(self, size: int) -> None:
-        """Cut the file to `size` bytes; never extends it."""
+        """Truncate the file to `size` bytes. The file is never extended."""
         if size >= self.size:
             return
         self._begin("truncate")
@@ -63,7 +63,7 @@ class SimFile:
         self._disk.end()
 
     def reserve(self, size: int) -> None:
-        """Let the file have `size` bytes at once, zeros behind those written."""
+        """Preallocate the file to `size` bytes by adding zeros after the written data."""
         more = size - len(self._node.data)
         if more > 0:
             self._begin("append")
@@ -72,7 +72,7 @@ class SimFile:
             self._disk.end()
 
     def trim(self) -> None:
-        """Give back what was reserved and not written."""
+        """Release the preallocated space that was not written."""
         surplus = len(self._node.data) - self.size
         if surplus <= 0:
             return
@@ -82,7 +82,7 @@ class SimFile:
         self._disk.end()
 
     async def fsync(self) -> None:
-        """Make durable what was written before the call."""
+        """Make all data that was written before this call durable."""
         self._alive()
         flush = self._node.begin_flush()
         self._pins += 1
@@ -94,28 +94,28 @@ class SimFile:
             self.unpin()
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Pin `size` bytes from `position` on."""
+        """Pin `size` bytes starting at `position`, and return them as a region."""
         self._alive()
         self._pins += 1
         return FileRegion(self, position, size, len(self._cuts))
 
     def fileno(self) -> int | None:
-        """No descriptor: regions are read and written, never handed to the kernel."""
+        """Return None, because a simulated file has no descriptor that sendfile could use."""
         return None
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Whether every byte below `end` has stayed since `mark`."""
+        """Return whether no byte below `end` has been truncated since `mark` was taken."""
         return all(cut >= end for cut in self._cuts[mark:])
 
     def unpin(self) -> None:
-        """Give back one pin."""
+        """Release one pin."""
         assert self._pins > 0, "more pins released than taken"
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()
 
     def close(self) -> None:
-        """End the file; pinned regions stay readable."""
+        """Close the file. Pinned regions stay readable."""
         self._ended = True
 
     def _alive(self) -> None:
@@ -128,7 +128,7 @@ class SimFile:
 
 
 class SimLock:
-    """A lock file held until released or until the process ends."""
+    """A lock on a file, which is held until it is released or its process exits."""
 
     __slots__ = ("_disk", "_life", "_number")
 
@@ -138,7 +138,7 @@ class SimLock:
         self._number = number
 
     def release(self) -> None:
-        """Let another process have it; the file stays."""
+        """Release the lock without deleting the file."""
         if self._life == self._disk.life:
             self._disk.locks.discard(self._number)
 
@@ -146,7 +146,7 @@ class SimLock:
 def fsync_steps(
     disk: SimDevice, life: int, path: str, node: FileNode, flush: Flush
 ) -> Iterator[float]:
-    """The steps of an fsync; a failed one forgets the pages it carried."""
+    """Yield the steps of an fsync. If the fsync fails, its pages never become durable."""
     yield disk.flush_latency()
     try:
         disk.begin(life, "fsync", path)

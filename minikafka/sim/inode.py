@@ -1,8 +1,8 @@
-"""Files and directories of a simulated disk: what everybody sees, and what is on the platter.
+"""The files and directories of a simulated disk, each with a visible and a durable state.
 
-A file keeps two images, the visible one (the page cache) and the durable one, and which pages of
-the first are newer. A directory keeps two tables of names likewise; the changes between them are in
-the journal (`names`). A loss of power makes one image of two.
+A file has a visible image (the page cache), a durable image, and the set of pages in which the
+visible image is newer. A directory likewise has a visible and a durable table of entries, and the
+journal in `names` lists the changes between them. A power loss merges the two states into one.
 """
 
 from collections.abc import Callable
@@ -13,14 +13,16 @@ from minikafka.protocol.types import Buffer
 PAGE: Final = 4096
 SECTOR: Final = 512
 _TORN_SHARE: Final = 0.3
-"""Of the pages that do not survive whole, those that survive in part."""
+"""The probability that a page which does not survive a power loss completely survives in part."""
 
 Loss = Literal["lose", "keep", "mixed"]
-"""What a loss of power does to unsynced writes: all lost, all kept, or each by chance."""
+"""The effect of a power loss on unsynced writes: all are lost, all are kept, or chance decides for
+each.
+"""
 
 
 class Flush:
-    """An fsync under way: the pages it carries, the size it will make durable."""
+    """An fsync in progress, with the pages and the file size that it will make durable."""
 
     __slots__ = ("low", "pages", "size")
 
@@ -31,11 +33,14 @@ class Flush:
 
 
 class FileNode:
-    """A file. `data` is visible, `durable` on the platter, `dirty` the pages newer than that.
+    """The content of a simulated file.
 
-    `low` is the smallest size the file had since the last fsync began: below it nothing has been
-    cut away. After a failed fsync its pages are neither dirty nor durable, as with a real kernel: a
-    second fsync that succeeds does not save them.
+    `data` is the visible content, `durable` is the content on disk, and `dirty` contains the pages
+    that have not been flushed. `low` is the smallest size of the file since the last fsync began,
+    so nothing below `low` has been truncated.
+
+    After a failed fsync, its pages are neither dirty nor durable, as with a real kernel. A second,
+    successful fsync does not save them.
     """
 
     __slots__ = ("data", "dirty", "durable", "flushes", "low", "modified_ms", "number")
@@ -50,7 +55,7 @@ class FileNode:
         self.flushes: list[Flush] = []
 
     def write(self, position: int, data: Buffer) -> None:
-        """Put bytes at a position; a gap before them reads as zeros."""
+        """Write `data` at `position`. A gap before that position is filled with zeros."""
         visible = self.data
         start, end = min(position, len(visible)), position + len(data)
         if end == start:
@@ -61,13 +66,12 @@ class FileNode:
         self.dirty.update(range(start // PAGE, (end - 1) // PAGE + 1))
 
     def truncate(self, size: int) -> None:
-        """Cut to `size` bytes."""
         del self.data[size:]
         self.low = min(self.low, size)
         self.dirty = {page for page in self.dirty if page * PAGE < size}
 
     def begin_flush(self) -> Flush:
-        """What an fsync called now covers: everything written before it."""
+        """Start an fsync that covers all data written so far."""
         pages = {page: self._page(self.data, page) for page in sorted(self.dirty)}
         flush = Flush(pages, len(self.data), self.low)
         self.dirty, self.low = set(), len(self.data)
@@ -75,7 +79,7 @@ class FileNode:
         return flush
 
     def finish_flush(self, flush: Flush) -> None:
-        """The platter has it."""
+        """Complete an fsync by copying its pages to the durable image."""
         self.flushes.remove(flush)
         durable = self.durable
         del durable[flush.low :]
@@ -85,27 +89,31 @@ class FileNode:
             durable.extend(bytes(flush.size - len(durable)))
 
     def abandon_flush(self, flush: Flush) -> None:
-        """The fsync failed: its pages count as clean and are not on the platter."""
+        """Fail an fsync. Its pages count as clean although they are not on disk."""
         self.flushes.remove(flush)
         self.low = min(self.low, flush.low)
 
     def surely(self) -> bytes:
-        """What every loss of power leaves of the content."""
+        """Return the content that would survive any power loss."""
         return bytes(self.durable[: self._lowest()])
 
     def surely_size(self) -> int:
-        """How much that is."""
+        """Return the number of bytes that would survive any power loss."""
         return min(len(self.durable), self._lowest())
 
     def end_flushes(self) -> None:
-        """The process that had called fsync is gone; the pages are as dirty as before."""
+        """Cancel the running fsyncs of a dead process, which makes their pages dirty again."""
         self.low = self._lowest()
         for flush in self.flushes:
             self.dirty.update(flush.pages)
         self.flushes.clear()
 
     def lose_power(self, loss: Loss, keep_share: float, random: Callable[[], float]) -> None:
-        """Each unsynced page is lost, kept or torn at a sector; so is a cut lost or kept."""
+        """Apply a power loss to the file.
+
+        Each unsynced page is lost, kept, or torn at a sector boundary. An unsynced truncation is
+        either undone or kept.
+        """
         self.end_flushes()
 
         def survives() -> bool:
@@ -127,7 +135,7 @@ class FileNode:
         self.low = len(result)
 
     def flip(self, position: int, mask: int) -> None:
-        """Bit rot: on the platter, and so in what is read of it."""
+        """Flip bits of one byte in both the visible and the durable image."""
         for image in (self.data, self.durable):
             if position < len(image):
                 image[position] ^= mask
@@ -141,7 +149,7 @@ class FileNode:
 
 
 class DirectoryNode:
-    """A directory: the names everybody sees, and those a loss of power cannot take back."""
+    """A simulated directory, with its visible entries and the entries that are durable."""
 
     __slots__ = ("durable", "modified_ms", "names", "number")
 

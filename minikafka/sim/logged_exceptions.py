@@ -1,7 +1,7 @@
-"""Turns exceptions that a broker logs and survives into failures of the scenario.
+"""Makes a scenario fail when a broker logs an exception and continues.
 
-A broker supervises its requests and tasks. Since clients retry and nodes are restarted, a bug that
-raises there would otherwise go unnoticed.
+A broker catches the exceptions of its requests and tasks. Since clients retry and nodes restart, a
+bug that raises an exception there would otherwise go unnoticed.
 """
 
 import logging
@@ -22,8 +22,10 @@ class _Reporter(logging.Handler):
 
 @contextmanager
 def report_logged_exceptions(report: Callable[[str], None]) -> Iterator[None]:
-    """Call `report` for each one but OSError, which faults cause. Logging of ERROR must be
-    enabled."""
+    """Call `report` for each exception that minikafka logs inside the `with` block.
+
+    `OSError` is ignored, because injected faults cause it. Logging at level ERROR must be enabled.
+    """
     logger, handler = logging.getLogger("minikafka"), _Reporter(report)
     logger.addHandler(handler)
     try:

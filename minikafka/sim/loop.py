@@ -1,7 +1,8 @@
-"""The event loop of a simulation: tasks, futures, executor and connections over the scheduler.
+"""The simulated event loop, which adds tasks, futures, an executor and connections to the
+scheduler.
 
-Written on `AbstractEventLoop` directly: the scheduler of `BaseEventLoop` is private, knows one
-queue for all, and cannot move a float clock beyond 2**24 seconds.
+The loop derives directly from `AbstractEventLoop`. The scheduler of `BaseEventLoop` is private, has
+a single queue for all callbacks, and cannot advance a float clock beyond 2**24 seconds.
 """
 
 import asyncio
@@ -32,7 +33,10 @@ _TASKS_SWEPT_FROM: Final = 64
 
 
 class SimLoop(Scheduler, asyncio.AbstractEventLoop):
-    """One scenario's loop; use `simulation`. `errors` are the failures that nobody handled."""
+    """The event loop of one scenario. Create it with `simulation`.
+
+    `errors` collects the exceptions that no code has handled.
+    """
 
     def __init__(
         self, seed: int | str = 0, *, order: Order = "hosts", limit_s: float = math.inf
@@ -51,7 +55,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         self.outside = self.current = outside.process = Process(self, outside)
 
     def machine(self, name: str) -> Machine:
-        """The machine of that name, made when first asked for."""
+        """Return the machine with this name, creating it on first use."""
         if name not in self.machines:
             self.machines[name] = Machine(self, name)
         return self.machines[name]
@@ -59,7 +63,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     # -- running ----------------------------------------------------------------------------------
 
     def run_forever(self) -> None:
-        """Run until `stop`."""
+        """Run callbacks until `stop` is called."""
         hooks = sys.get_asyncgen_hooks()
         asyncio._set_running_loop(self)
         sys.set_asyncgen_hooks(firstiter=self._generators.append, finalizer=_forget)
@@ -73,7 +77,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             sys.set_asyncgen_hooks(*hooks)
 
     def run_until_complete(self, future: Any) -> Any:
-        """The result of a coroutine or future, which runs in no machine."""
+        """Run a coroutine or future outside all machines, and return its result."""
         if not asyncio.isfuture(future):
             future = self.outside.context.copy().run(self.create_task, future)
         future.add_done_callback(lambda _: self.stop())
@@ -81,30 +85,32 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         return future.result()
 
     def stop(self) -> None:
-        """Leave `run_forever` after this callback."""
+        """Make `run_forever` return after the current callback."""
         self._stopping = True
 
     def interrupt(self) -> None:
-        """Raise `Enough` out of the running loop after this callback."""
+        """Make the running loop raise `Enough` after the current callback."""
         self.at(self.now, _raise_enough)
 
     def is_running(self) -> bool:
-        """Whether callbacks run."""
         return self._running
 
     def is_closed(self) -> bool:
-        """Whether the scenario is over."""
         return self._closed
 
     def close(self) -> None:
-        """End of all processes. Only now are the dead unwound, when nothing they do has effect."""
+        """Kill all processes and close the loop.
+
+        The coroutines of dead processes are closed only now, when their cleanup code can no longer
+        affect the simulation.
+        """
         for machine in self.machines.values():
             machine.crash(power=False)
         self.bury(self.outside)
         self._closed = True
         hook = sys.unraisablehook
         sys.unraisablehook = _forget
-        # `finally` blocks of the dead may make coroutines that nobody will await.
+        # The `finally` blocks of dead processes may create coroutines that are never awaited.
         with warnings.catch_warnings(action="ignore", category=RuntimeWarning):
             for buried in self._morgue:
                 for task in buried.tasks if isinstance(buried, Process) else ():
@@ -115,21 +121,20 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         sys.unraisablehook = hook
 
     async def shutdown_asyncgens(self) -> None:
-        """Nothing: generators are closed by whom they belong to."""
+        """Do nothing, because the owner of each asynchronous generator closes it."""
 
     async def shutdown_default_executor(self, timeout: float | None = None) -> None:  # noqa: ASYNC109  # asyncio's interface
-        """Nothing: there are no threads."""
+        """Do nothing, because the simulation has no threads."""
 
     # -- tasks and futures ------------------------------------------------------------------------
 
     def create_future(self) -> asyncio.Future[Any]:
-        """A future of this loop."""
         return asyncio.Future(loop=self)
 
     def get_task_factory(self) -> None:
-        """None: all tasks are SimTasks."""
+        """Return None, because every task is a `SimTask`."""
 
-    def create_task(  # type: ignore[override]  # generators are no coroutines any more
+    def create_task(  # type: ignore[override]  # no generators
         self,
         coro: Coroutine[Any, Any, T],
         *,
@@ -137,22 +142,24 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         context: Context | None = None,
         **_: Any,
     ) -> asyncio.Task[T]:
-        """Start a coroutine in the process of the context."""
+        """Start a task in the process that `context` belongs to, by default the current process."""
         self._tasks += 1
         task = SimTask(coro, self._tasks, loop=self, name=name, context=context)
         process = (context or copy_context()).get(PROCESS) or self.outside
         tasks = process.tasks
         tasks.append(task)
-        # Swept whenever its length has doubled.
+        # Finished tasks are removed whenever the length of the list reaches a power of two.
         if len(tasks) >= _TASKS_SWEPT_FROM and len(tasks) & (len(tasks) - 1) == 0:
             tasks[:] = [each for each in tasks if not each.done()]
         return task
 
-    def run_in_executor(  # type: ignore[override]  # executors are all one here
+    def run_in_executor(  # type: ignore[override]  # there is only one executor
         self, executor: object, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
-        """It takes effect at one moment, its result arrives at a later one; a crash may fall
-        between."""
+        """Run `func` after a random delay, and deliver its result after another delay.
+
+        The process may crash between the two moments.
+        """
         future: asyncio.Future[T] = self.create_future()
         process = self.current
 
@@ -162,11 +169,12 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             deliver: Callable[[], None]
             try:
                 result = process.context.copy().run(func, *args)
-            except Exception as error:  # noqa: BLE001  # whatever it is, the caller gets it
+            except Exception as error:  # noqa: BLE001  # the caller receives any exception
                 failure = error
-                deliver = lambda: future.set_exception(failure)  # noqa: E731  # as its sibling
+                # mirrors the else branch
+                deliver = lambda: future.set_exception(failure)  # noqa: E731
             else:
-                deliver = lambda: future.set_result(result)  # noqa: E731  # two words
+                deliver = lambda: future.set_result(result)  # noqa: E731  # too short for a def
             self.at(self.now + self._executor_random() * _EXECUTOR_S, arrive, deliver)
 
         def arrive(deliver: Callable[[], None]) -> None:
@@ -179,31 +187,31 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     # -- errors -----------------------------------------------------------------------------------
 
     def failed(self, process: Process, handle: SimHandle, error: BaseException) -> None:
-        """A callback has raised: told like any other failure, unless its process has died of it."""
+        """Pass a callback's exception to the exception handler, unless the process is dead."""
         if not process.dead:
             message = f"{handle!r} of {process.machine.name} failed"
             self.call_exception_handler({"message": message, "exception": error})
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Remember it; a scenario with errors has failed."""
+        """Call the exception handler, or add the error to `errors` if no handler is set."""
         if self._handler is not None:
             self._handler(self, context)
         else:
             self.errors.append(context)
 
     def set_exception_handler(self, handler: ExceptionHandler | None) -> None:
-        """Give errors to somebody else."""
+        """Send unhandled errors to `handler` instead of collecting them in `errors`."""
         self._handler = handler
 
     def get_debug(self) -> bool:
-        """No: debug mode measures real time."""
+        """Return False, because asyncio's debug mode measures real time."""
         return False
 
     def set_debug(self, enabled: bool) -> None:
-        """Nothing, see `get_debug`."""
+        """Do nothing, because the simulated loop has no debug mode."""
 
     def waiting(self) -> str:
-        """The tasks that wait, for messages."""
+        """Describe the unfinished tasks, for use in an error message."""
         processes = [self.outside, *(m.process for m in self.machines.values() if m.process)]
         tasks = [
             f"{process.machine.name}: {task.get_name()}"
@@ -217,7 +225,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     # -- connections ------------------------------------------------------------------------------
 
     def end_connections(self, process: Process, *, reset: bool) -> None:
-        """A process has ended; `reset` is False if its machine has lost power."""
+        """Close the connections of a dead process. `reset` is False if its machine has lost power."""
         self.network.forget(process, reset=reset)
 
     async def create_server(  # type: ignore[override]  # no sockets, no TLS
@@ -229,13 +237,13 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         start_serving: bool = True,
         **_: Any,
     ) -> SimServer:
-        """Take a port of this machine and, with `start_serving`, accept."""
+        """Bind a port on the current machine, and accept connections if `start_serving` is true."""
         server = self.network.listen(self.current, protocol_factory, host, port or 0)
         server.serving = start_serving
         return server
 
     async def getaddrinfo(self, host: Any, port: Any, **_: Any) -> list[Any]:
-        """A machine's name is its only address."""
+        """Return the host name unchanged, because machines are addressed by name."""
         return [(0, 0, 0, "", (host, port))]
 
     async def create_connection(  # type: ignore[override]  # no sockets, no TLS
@@ -245,7 +253,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         port: int | None = None,
         **_: Any,
     ) -> tuple[asyncio.Transport, asyncio.BaseProtocol]:
-        """Connect to (machine, port)."""
+        """Connect to `port` on the machine named `host`."""
         assert host is not None, "a machine's name"
         assert port is not None, "a port"
         future = self.create_future()
@@ -258,11 +266,15 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
 def simulation(
     seed: int | str = 0, *, order: Order = "hosts", limit_s: float = math.inf
 ) -> Iterator[SimLoop]:
-    """A loop for one scenario. The cyclic collector rests: its moments depend on what else there is
-    in the interpreter."""
+    """Create a simulated loop for one scenario, and close it after the `with` block.
+
+    The cyclic garbage collector is disabled in the block, because its timing depends on unrelated
+    objects in the interpreter and would make runs differ.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
-    loop = SimLoop(seed, order=order, limit_s=limit_s)  # type: ignore[abstract]  # the rest is absent
+    # unused methods are omitted
+    loop = SimLoop(seed, order=order, limit_s=limit_s)  # type: ignore[abstract]
     try:
         yield loop
     finally:
@@ -276,22 +288,23 @@ def _raise_enough() -> None:
 
 
 def _unwind(task: asyncio.Task[Any]) -> None:
-    """Close what a task has not finished, so that no collector has to."""
+    """Close the coroutine of an unfinished task, so that the garbage collector does not have to."""
     if task.done():
         if not task.cancelled():
-            task.exception()  # asked for, or it would be told as forgotten
+            task.exception()  # This keeps asyncio from logging "exception was never retrieved".
         return
     coroutine = task.get_coro()
     try:
         if inspect.iscoroutine(coroutine):
             if inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
-                # Killed before its first step: what it was given to await will never be.
+                # The task was killed before its first step, so the coroutines that it received as
+                # arguments will never be awaited.
                 for given in inspect.getcoroutinelocals(coroutine).values():
                     if inspect.iscoroutine(given):
                         given.close()
             coroutine.close()
-    except BaseException as error:  # noqa: BLE001  # what the dead say has no effect
-        # Its frames may hold a coroutine that a `finally` could not start.
+    except BaseException as error:  # noqa: BLE001  # errors of dead processes do not matter
+        # The traceback's frames may hold a coroutine that a `finally` block could not start.
         failure: BaseException | None = error
         while failure is not None:
             traceback.clear_frames(failure.__traceback__)
@@ -299,4 +312,4 @@ def _unwind(task: asyncio.Task[Any]) -> None:
 
 
 def _forget(_: object) -> None:
-    """What the dead have to say."""
+    """Ignore a finalizer call or an unraisable exception from a dead process."""

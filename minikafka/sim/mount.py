@@ -1,7 +1,7 @@
-"""A simulated disk as one process sees it: `runtime.disk.Disk`, without a file system.
+"""One process's view of a simulated disk, which implements `runtime.disk.Disk` in memory.
 
-Awaited work is done as by the real disk's two threads, one for flushes and one for removals, in
-steps between which a crash may fall.
+As with the real disk, awaited work runs on two (simulated) threads, one for flushes and one for
+removals. A crash can happen between the steps of that work.
 """
 
 import errno
@@ -19,7 +19,7 @@ from minikafka.sim.names import os_error
 
 
 class Mount:
-    """A `Disk`; see the module. Dead after the disk's next crash."""
+    """The simulated implementation of `Disk`. It becomes unusable when the disk next crashes."""
 
     __slots__ = ("_begin", "_disk", "_jobs", "_life", "_remover", "_require_life", "_thread")
 
@@ -35,7 +35,7 @@ class Mount:
     # -- files ------------------------------------------------------------------------------------
 
     def open(self, path: str, create: bool = True) -> SimFile:
-        """The file at `path`, created empty if need be."""
+        """Open the file at `path`. With `create`, a missing file is created empty."""
         if create and self._disk.names.find(path) is None:
             node = self._create(path)
         else:
@@ -44,7 +44,7 @@ class Mount:
         return SimFile(self._disk, self._thread, path, node)
 
     def read_bytes(self, path: str) -> bytes:
-        """The whole content of a small file."""
+        """Return the whole content of a small file."""
         self._begin("open", path)
         node = self._disk.names.file(path)
         self._begin("pread", path)
@@ -52,44 +52,47 @@ class Mount:
         return bytes(node.data)
 
     def replace(self, path: str, data: bytes) -> None:
-        """Write `path` anew, atomic for those who look."""
+        """Replace the content of `path` atomically, without making the change durable."""
         self._thread.run_now(self._jobs.write_anew(path, data, durable=False), self._disk.stall)
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
-        """Write `path` anew; durable on return. Blocks."""
+        """Replace the content of `path` atomically, and block until the change is durable."""
         self._thread.run_now(self._jobs.write_anew(path, data, durable=True), self._disk.stall)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
-        """Write `path` anew; durable on return."""
+        """Replace the content of `path` atomically, and wait until the change is durable."""
         await self._thread.run(self._jobs.write_anew(path, data, durable=True), exclusive=True)
 
     # -- durability -------------------------------------------------------------------------------
 
     async def fsync_dir(self, path: str) -> None:
-        """Make the names in a directory durable."""
+        """Make the entries of a directory durable."""
         await self._thread.run(self._jobs.flush_names(path, self._disk.names.changes))
 
     def fsync_dir_now(self, path: str) -> None:
-        """Make the names in a directory durable. Blocks."""
+        """Make the entries of a directory durable, blocking the process."""
         self._thread.run_now(
             self._jobs.flush_names(path, self._disk.names.changes), self._disk.stall
         )
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
-        """Make these files and the directories that hold them durable."""
+        """Make the given files and their parent directories durable."""
         await self._thread.run(self._jobs.sync_paths(tuple(paths)))
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:
-        """The same, blocking."""
+        """Make the given files and their parent directories durable, blocking the process."""
         self._thread.run_now(self._jobs.sync_paths(tuple(paths)), self._disk.stall)
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and whole directories: after earlier flushes, and beside later ones."""
+        """Remove files and whole directories.
+
+        The removal waits for earlier flushes, and runs concurrently with later flushes.
+        """
         await self._thread.run(iter(()))
         await self._remover.run(self._jobs.remove(tuple(paths)))
 
     def close(self) -> None:
-        """Do the work already handed over."""
+        """Finish all submitted background work."""
         if self._life == self._disk.life:
             self._thread.finish(self._disk.stall)
             self._remover.finish(self._disk.stall)
@@ -97,12 +100,11 @@ class Mount:
     # -- names ------------------------------------------------------------------------------------
 
     def exists(self, path: str) -> bool:
-        """Whether `path` names a file or a directory."""
         self._require_life()
         return self._disk.names.find(path) is not None
 
     def stat(self, path: str) -> FileStatus:
-        """Size and modification time of one name."""
+        """Return the size and modification time of a file or directory."""
         self._begin("scan", path)
         node = self._disk.names.find(path)
         if node is None:
@@ -110,18 +112,17 @@ class Mount:
         return _status(posixpath.basename(path), node)
 
     def listdir(self, path: str) -> list[str]:
-        """Names in a directory, sorted."""
+        """Return the sorted names of a directory's entries."""
         self._begin("scan", path)
         return sorted(self._disk.names.directory(path).names)
 
     def scan(self, path: str) -> list[FileStatus]:
-        """Names in a directory with their status, sorted by name."""
+        """Return the status of each entry of a directory, sorted by name."""
         self._begin("scan", path)
         names = self._disk.names.directory(path).names
         return [_status(name, names[name]) for name in sorted(names)]
 
     def mkdir(self, path: str, parents: bool = False) -> None:
-        """Make a directory."""
         names = self._disk.names
         if parents:
             found = names.find(path)
@@ -147,7 +148,7 @@ class Mount:
         self._disk.end()
 
     def rename(self, source: str, target: str) -> None:
-        """Rename a file or a directory; replaces a file at `target`."""
+        """Rename a file or a directory, replacing any file at `target`."""
         self._begin("rename", source)
         replaced = self._disk.names.rename(source, target)
         if isinstance(replaced, FileNode):
@@ -155,7 +156,7 @@ class Mount:
         self._disk.end()
 
     def unlink(self, path: str) -> None:
-        """Remove a file; pinned regions of it stay readable."""
+        """Remove a file. Its pinned regions stay readable."""
         self._begin("unlink", path)
         names = self._disk.names
         self._disk.used -= len(names.file(path).data)
@@ -163,17 +164,17 @@ class Mount:
         self._disk.end()
 
     def free_space(self, path: str) -> int:
-        """Bytes that may still be written."""
+        """Return the number of bytes that can still be written."""
         self._require_life()
         return max(0, self._disk.capacity - self._disk.used)
 
     def total_space(self, path: str) -> int:
-        """Size of the disk in bytes."""
+        """Return the size of the disk in bytes."""
         self._require_life()
         return self._disk.capacity
 
     def lock(self, path: str) -> SimLock:
-        """Hold `path`; BlockingIOError when somebody does."""
+        """Lock the file at `path`. Raises `BlockingIOError` if the file is already locked."""
         self._require_life()
         if self._disk.names.find(path) is None:
             self._create(path)

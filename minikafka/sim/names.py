@@ -1,7 +1,8 @@
-"""The names of a simulated disk, and the journal of changes that no fsync has made durable.
+"""The directory tree of a simulated disk, and the journal of directory changes that are not durable
+yet.
 
-`fsync_dir` makes the changes of one directory durable, in their order. At a loss of power some
-first part of each directory's changes survives; a rename is one change, even between directories.
+`fsync_dir` makes the changes of one directory durable, in order. At a power loss, a prefix of each
+directory's changes survives. A rename is a single change, even between two directories.
 """
 
 import errno
@@ -11,16 +12,20 @@ from collections.abc import Callable
 from minikafka.sim.inode import DirectoryNode, FileNode, Loss, Node
 
 Edit = tuple[DirectoryNode, str, Node | None]
-"""In this directory this name now means that, or nothing."""
+"""A change of one directory entry, as (directory, name, node). The node is None if the entry is
+removed.
+"""
 
 
 def os_error(number: int, path: str) -> OSError:
-    """The error as the operating system would give it, of the right subclass."""
+    """Return the `OSError` subclass instance that the operating system would raise for an errno."""
     return OSError(number, os.strerror(number), path)
 
 
 class Names:
-    """The tree of names. Paths have `/`; the root is always there."""
+    """The directory tree of a simulated disk. Paths are separated by `/`, and the root always
+    exists.
+    """
 
     __slots__ = ("_changes", "_journal", "root")
 
@@ -29,10 +34,10 @@ class Names:
         self._journal: dict[int, tuple[Edit, ...]] = {}
         self._changes = 0
 
-    # -- looking ----------------------------------------------------------------------------------
+    # -- lookups ----------------------------------------------------------------------------------
 
     def find(self, path: str) -> Node | None:
-        """What a path names, if anything."""
+        """Return the file or directory at `path`, or None if there is none."""
         node: Node | None = self.root
         for part in _parts(path):
             if not isinstance(node, DirectoryNode):
@@ -41,7 +46,7 @@ class Names:
         return node
 
     def file(self, path: str) -> FileNode:
-        """The file at a path; raises as open(2) does."""
+        """Return the file at `path`, or raise the same errors as open(2)."""
         node = self.find(path)
         if node is None:
             raise os_error(errno.ENOENT, path)
@@ -50,7 +55,7 @@ class Names:
         return node
 
     def directory(self, path: str) -> DirectoryNode:
-        """The directory at a path; raises as opendir(3) does."""
+        """Return the directory at `path`, or raise the same errors as opendir(3)."""
         node = self.find(path)
         if node is None:
             raise os_error(errno.ENOENT, path)
@@ -59,14 +64,14 @@ class Names:
         return node
 
     def parent(self, path: str) -> tuple[DirectoryNode, str]:
-        """The directory a path is in, and its name there."""
+        """Return the parent directory of `path` and the last component of the path."""
         above, _, name = path.rstrip("/").rpartition("/")
         return self.directory(above), name
 
     # -- changing ---------------------------------------------------------------------------------
 
     def change(self, *edits: Edit) -> None:
-        """One change, visible at once."""
+        """Apply `edits` as one atomic change, which is visible immediately but is not durable yet."""
         for directory, name, node in edits:
             if node is None:
                 del directory.names[name]
@@ -76,7 +81,7 @@ class Names:
         self._changes += 1
 
     def rename(self, source: str, target: str) -> Node | None:
-        """Rename a file or directory; returns what was at the target before."""
+        """Rename a file or directory, and return the node that it replaces, if any."""
         node = self.find(source)
         if node is None:
             raise os_error(errno.ENOENT, source)
@@ -99,13 +104,14 @@ class Names:
 
     @property
     def changes(self) -> int:
-        """How many changes there have been; `sync` takes it for a point in time."""
+        """The number of changes so far, which `sync` uses as a point in time."""
         return self._changes
 
     def sync(self, directory: DirectoryNode, before: int) -> None:
-        """Make durable what the changes `before` a point in time did to a directory.
+        """Make a directory's changes durable, up to but excluding change number `before`.
 
-        A change that concerns a second directory takes along what came before it there.
+        If a change also involves a second directory, the earlier changes of that directory become
+        durable too.
         """
         wanted = {directory.number}
         taken = []
@@ -118,7 +124,9 @@ class Names:
             _apply(self._journal.pop(change))
 
     def surely(self, path: str) -> Node | None:
-        """What a path names after every loss of power."""
+        """Return the node that `path` would name after any power loss, or None if that is
+        uncertain.
+        """
         unsure = {
             (edited.number, name) for edits in self._journal.values() for edited, name, _ in edits
         }
@@ -130,7 +138,7 @@ class Names:
         return node
 
     def lose_power(self, loss: Loss, random: Callable[[], float]) -> None:
-        """Of each directory's changes a first part survives; then the durable names are seen."""
+        """Apply a power loss, which keeps a prefix of each directory's unsynced changes."""
         counts: dict[int, int] = {}
         for edits in self._journal.values():
             for number in {edited.number: None for edited, _, _ in edits}:
@@ -154,7 +162,7 @@ class Names:
                 node.names = dict(node.durable)
 
     def walk(self) -> list[Node]:
-        """Every node that is seen now or may be after a loss of power, once."""
+        """Return every node that is visible now or could be visible after a power loss."""
         seen: dict[int, Node] = {}
         waiting: list[Node] = [self.root]
         for edits in self._journal.values():

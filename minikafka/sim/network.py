@@ -1,4 +1,6 @@
-"""Links between machines, ports, and how connections are opened and broken."""
+"""The simulated network: links between machines, listening ports, and opening and breaking
+connections.
+"""
 
 import asyncio
 import errno
@@ -14,14 +16,14 @@ from minikafka.sim.transport import SimTransport
 Factory = Callable[[], asyncio.BaseProtocol]
 
 CONTROL_BYTES: Final = 60
-"""A packet without data."""
+"""The size of a packet that carries no data."""
 CONNECT_TIMEOUT_S: Final = 10.0
 _FIRST_FREE_PORT: Final = 40_000
 _OWN: Final = frozenset((None, "", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"))
 
 
 class Port:
-    """What `server.sockets` has: an address."""
+    """A stand-in for a socket in `server.sockets`, which provides only the address."""
 
     __slots__ = ("_address",)
 
@@ -29,12 +31,12 @@ class Port:
         self._address = address
 
     def getsockname(self) -> tuple[str, int]:
-        """(machine, port)"""
+        """Return the address as (machine name, port)."""
         return self._address
 
 
 class SimServer(asyncio.AbstractServer):
-    """A port of a process; connections are refused while it is not `serving`."""
+    """A listening port of a simulated process. Connections are refused unless `serving` is true."""
 
     def __init__(
         self, network: "Network", process: Process, factory: Factory, address: tuple[str, int]
@@ -47,34 +49,33 @@ class SimServer(asyncio.AbstractServer):
         self._network = network
 
     def get_loop(self) -> asyncio.AbstractEventLoop:
-        """The loop."""
         return asyncio.get_running_loop()
 
     def is_serving(self) -> bool:
-        """Whether connections are accepted."""
         return self.serving
 
     async def start_serving(self) -> None:
-        """Accept connections."""
         self.serving = True
 
     async def serve_forever(self) -> None:
-        """Accept connections until cancelled."""
+        """Accept connections until the calling task is cancelled."""
         self.serving = True
         await self.get_loop().create_future()
 
     def close(self) -> None:
-        """Give the port back; connections stay."""
+        """Release the port. Established connections stay open."""
         self.serving = False
         if self._network.servers.get(self.address) is self:
             del self._network.servers[self.address]
 
     async def wait_closed(self) -> None:
-        """Nothing: closing takes no time."""
+        """Return immediately, because closing a simulated server takes no time."""
 
 
 class Network:
-    """All links and ports; `jitter_s` is that of the links made from now on."""
+    """All links and listening ports of a simulation. `jitter_s` applies to links that are created
+    later.
+    """
 
     __slots__ = ("_connections", "_links", "_loop", "_next_port", "jitter_s", "servers")
 
@@ -87,7 +88,7 @@ class Network:
         self.servers: dict[tuple[str, int], SimServer] = {}
 
     def link(self, source: str, target: str) -> Link:
-        """The link from one machine to another, made when first asked for."""
+        """Return the link from `source` to `target`, creating it on first use."""
         if (source, target) not in self._links:
             self._links[source, target] = Link(self._loop, f"{source}>{target}", self.jitter_s)
         return self._links[source, target]
@@ -95,7 +96,11 @@ class Network:
     # -- faults -----------------------------------------------------------------------------------
 
     def cut(self, source: str, target: str, *, both: bool = True, lose: bool = False) -> None:
-        """Hold what is sent from one to the other, or both ways; `lose` resets connections, too."""
+        """Hold back the packets from `source` to `target` until `heal` is called.
+
+        `both` also cuts the opposite direction. `lose` also resets the connections between the two
+        machines.
+        """
         self._loop.note("cut", source, target, both, lose)
         self.link(source, target).cuts += 1
         if both:
@@ -104,14 +109,14 @@ class Network:
             self.reset(source, target)
 
     def heal(self, source: str, target: str, *, both: bool = True) -> None:
-        """Take back a cut of the same ends."""
+        """Undo one `cut` between the same two machines."""
         self._loop.note("heal", source, target, both)
         self.link(source, target).heal()
         if both:
             self.link(target, source).heal()
 
     def reset(self, one: str, other: str) -> None:
-        """Break all connections between two machines; both sides learn it."""
+        """Reset all connections between two machines, and notify both ends."""
         self._loop.note("reset", one, other)
         for machine in self._loop.machines.values():
             process = machine.process
@@ -120,7 +125,7 @@ class Network:
                     transport.lose(reset_error())
 
     def forget(self, process: Process, *, reset: bool) -> None:
-        """A process has died, with its ports and connections."""
+        """Close the ports and connections of a process that has died."""
         for server in [s for s in self.servers.values() if s.process is process]:
             server.close()
         for transport in list(process.transports):
@@ -129,7 +134,7 @@ class Network:
     # -- listening and connecting -----------------------------------------------------------------
 
     def listen(self, process: Process, factory: Factory, host: str | None, port: int) -> SimServer:
-        """Take a port. Raises OSError(EADDRINUSE)."""
+        """Bind a port for `process`. Raises `OSError` if the address is in use or is not local."""
         machine = process.machine.name
         if host not in _OWN and host != machine:
             raise OSError(errno.EADDRNOTAVAIL, f"{host} is not an address of {machine}")
@@ -147,7 +152,10 @@ class Network:
         port: int,
         future: asyncio.Future[Any],
     ) -> None:
-        """Complete `future` with (transport, protocol), a refusal, or a timeout."""
+        """Start connecting to `host` and `port`.
+
+        `future` receives (transport, protocol), a `ConnectionRefusedError` or a `TimeoutError`.
+        """
         source = process.machine.name
         target = source if host in _OWN else host
         out, back = self.link(source, target), self.link(target, source)
@@ -159,14 +167,14 @@ class Network:
         def knock() -> None:
             machine = self._loop.machines.get(target)
             if machine is not None and not machine.powered:
-                return  # silence, until the timeout
+                return  # A machine without power does not respond, so the attempt times out.
             server = self.servers.get((target, port))
             if server is None or not server.serving:
                 refusal = ConnectionRefusedError(errno.ECONNREFUSED, f"{host}:{port} refuses")
                 back.send(CONTROL_BYTES, lambda: fail(refusal))
                 return
             near, far = self._pair(process, server, out, back, (host, port))
-            # The kernel accepts, even for a process that stands still.
+            # The kernel accepts connections even while the process is paused.
             self._loop.post(server.process, far.begin, server.factory, None)
             back.send(CONTROL_BYTES, lambda: self._loop.post(process, near.begin, factory, future))
 

@@ -1,5 +1,6 @@
-"""A machine with a whole broker on it: the broker of production, started, crashed and started again
-on the same disk."""
+"""A simulated machine that runs the production broker and can crash and restart it on the same
+disk.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -21,14 +22,18 @@ _ROOM_BYTES: Final = 1 << 20
 
 
 class BrokerNode:
-    """`down` is set while no process runs, `failure` says why the last one ended by itself.
-    `broker` is what runs in it, to be looked at; it `is_serving` between its start and its stop.
+    """A simulated machine with a disk and a broker process.
 
-    `refusals` are the starts that failed on a disk with room and without a fault; `is_excused` says
-    that the disk has, or had in this life, no room or a fault.
-
-    `before_power_loss` is called when the state of the disk can still be looked at, `after_crash`
-    (with power) when it is what the next start will find.
+    Attributes:
+        down: An event that is set while no broker process is running.
+        failure: The error with which the last process exited, if any.
+        broker: The running broker, for inspection by checkers.
+        is_serving: Whether the broker has finished starting and has not begun to stop.
+        refusals: The errors of startups that failed although the disk was healthy.
+        is_excused: Whether the disk was full or faulty at any time during the current process.
+        before_power_loss: Called just before a power loss changes the disk.
+        after_crash: Called with `power` after a crash, when the disk is in the state that the next
+            process will find.
     """
 
     def __init__(
@@ -54,7 +59,7 @@ class BrokerNode:
         self.after_crash: Callable[[bool], None] = _nothing_of_it
         self.cluster_id = cluster_id
         self._stopping: asyncio.Future[None] | None = None
-        # Each is a volume: somebody has made and mounted it.
+        # Each log directory represents a volume that an operator has already mounted.
         self.log_dirs = settings.get("log.dirs", LOG_DIR).split(",")
         mount = self.disk.mount()
         for path in self.log_dirs:
@@ -66,22 +71,22 @@ class BrokerNode:
         self.down.set()
 
     def configure(self, settings: dict[str, str]) -> None:
-        """Change these settings for the next start."""
+        """Change the given settings. The new values take effect at the next start."""
         self._properties |= settings
         self._settings = BrokerSettings.parse(self._properties)
 
     @property
     def address(self) -> str:
-        """For clients."""
+        """The `host:port` address that clients connect to."""
         return f"{self.machine.name}:{PORT}"
 
     @property
     def is_stopping(self) -> bool:
-        """Whether it was asked to stop and has not ended yet."""
+        """Whether a graceful shutdown has been requested and has not finished yet."""
         return self._stopping is not None and self._stopping.done() and not self.down.is_set()
 
     def start(self) -> None:
-        """Start a broker on what the disk holds."""
+        """Start a broker process on the current content of the disk."""
         self.loop.note("start", self.machine.name)
         self.failure = None
         room_bytes = self.disk.capacity - self.disk.used
@@ -92,13 +97,13 @@ class BrokerNode:
         task.add_done_callback(self._exited, context=self.loop.outside.context)
 
     def stop(self) -> None:
-        """Ask it to stop cleanly, as SIGTERM does."""
+        """Request a graceful shutdown, as SIGTERM does."""
         self.loop.note("stop", self.machine.name)
         if self._stopping is not None and not self._stopping.done():
             self._stopping.set_result(None)
 
     def crash(self, power: bool) -> None:
-        """Kill it or take its power; nothing if it is down."""
+        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if it is down."""
         if self.down.is_set():
             return
         if power:
@@ -137,7 +142,7 @@ class BrokerNode:
         self.loop.note("failed", self.machine.name, str(error))
 
     def _exited(self, task: asyncio.Task[None]) -> None:
-        """In no process: the kernel closes what a process leaves open."""
+        """Close the resources that an exited process left open, as the kernel does."""
         if not self.down.is_set():
             self.machine.crash(power=False)
             self._over()
@@ -150,7 +155,7 @@ class BrokerNode:
     # -- backups and new disks --------------------------------------------------------------------
 
     def copy_files(self, directory: str = LOG_DIR) -> dict[str, bytes]:
-        """The content of all files below `directory` by path, as a backup has them."""
+        """Return a backup of `directory`, which maps the path of each file to its content."""
         mount = self.disk.mount()
         files: dict[str, bytes] = {}
         for status in mount.scan(directory):
@@ -161,7 +166,7 @@ class BrokerNode:
         return files
 
     def replace_files(self, files: dict[str, bytes]) -> None:
-        """Let the log directory of a node that is down hold these files alone, durably."""
+        """Durably replace the content of the log directory with `files`. The node must be down."""
         mount = self.disk.mount()
         for path in self.copy_files():
             mount.unlink(path)
@@ -172,7 +177,7 @@ class BrokerNode:
             mount.replace_atomically_now(path, data)
         mount.fsync_dir_now(LOG_DIR)
 
-    # -- what is on the platter -------------------------------------------------------------------
+    # -- durability checks ------------------------------------------------------------------------
 
     def partition_dir(self, log: str) -> str:
         """Return the path of a log such as `topic-0`, by default in the first log directory."""
@@ -182,8 +187,10 @@ class BrokerNode:
         return f"{self.log_dirs[0]}/{log}"
 
     def sure_batches(self, log: str) -> bytes:
-        """The bytes of a log (`topic-0`) that every loss of power leaves and recovery must keep: up
-        to the first that might be missing."""
+        """Return the bytes of a log such as `topic-0` that would survive any power loss.
+
+        The result ends at the first byte that might be lost, because recovery discards the rest.
+        """
         kept = bytearray()
         for path, visible_bytes in self.segments(log):
             sure = self.disk.surely(path) or b""
@@ -193,7 +200,7 @@ class BrokerNode:
         return bytes(kept)
 
     def surely_holds(self, log: str, offset: int, value: bytes) -> bool:
-        """Whether `sure_batches` has the value, which is at that offset."""
+        """Return whether the record at `offset`, which has `value`, would survive any power loss."""
         found: str | None = None
         complete, before = True, 0
         for path, visible_bytes in self.segments(log):
@@ -204,7 +211,7 @@ class BrokerNode:
         return found is not None and complete and value in (self.disk.surely(found) or b"")
 
     def segments(self, log: str) -> Iterator[tuple[str, int]]:
-        """(path, size) of the segments of a log in their order."""
+        """Yield (path, size) for each segment of a log, ordered by offset."""
         for directory in (f"{path}/{log}" for path in self.log_dirs):
             node = self.disk.names.find(directory)
             for name in sorted(node.names) if isinstance(node, DirectoryNode) else ():
@@ -214,8 +221,8 @@ class BrokerNode:
 
 
 def _nothing() -> None:
-    """Nobody wants to know."""
+    """Do nothing. This is the default `before_power_loss` callback."""
 
 
 def _nothing_of_it(power: bool) -> None:
-    """Nobody wants to know."""
+    """Do nothing. This is the default `after_crash` callback."""

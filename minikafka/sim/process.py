@@ -1,7 +1,8 @@
-"""Machines and the processes on them: what crashes, pauses, and owns callbacks, tasks, connections.
+"""Simulated machines and processes. A process owns callbacks, tasks and connections, and can pause
+or crash.
 
-A callback belongs to the process found in its context, so a future completed by somebody else still
-wakes the waiter in the waiter's own process.
+A callback belongs to the process that is stored in its context. So when one process completes a
+future, the waiting task still wakes up in its own process.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ _WALL_START_NS: Final = 1_700_000_000 * 1_000_000_000
 
 
 class Host(Protocol):
-    """What machines, processes and connections need of the loop."""
+    """The part of the simulated loop that machines, processes and connections use."""
 
     now: float
     machines: "dict[str, Machine]"
@@ -41,7 +42,7 @@ class Host(Protocol):
 
 
 class Connection(Protocol):
-    """One end of a connection, as its process and the network know it."""
+    """The part of a transport that its process and the network use."""
 
     peer_machine: str
 
@@ -50,7 +51,10 @@ class Connection(Protocol):
 
 
 class SimHandle(asyncio.TimerHandle):
-    """What call_soon and call_at return. `process` None is an event of the world."""
+    """The handle that `call_soon` and `call_at` return.
+
+    `process` is None for an event that belongs to no process, such as the arrival of a packet.
+    """
 
     __slots__ = ("args", "callback", "context", "is_cancelled", "process", "when_s")
 
@@ -70,17 +74,16 @@ class SimHandle(asyncio.TimerHandle):
         self.is_cancelled = False
 
     def cancel(self) -> None:
-        """Do not run; what it would have called is let go."""
+        """Cancel the callback, and drop the references to the callback and its arguments."""
         self.is_cancelled = True
         self.callback = None
         self.args = ()
 
     def cancelled(self) -> bool:
-        """Whether it was cancelled."""
         return self.is_cancelled
 
     def when(self) -> float:
-        """When it is due, by the clock of its process."""
+        """Return the time at which the callback is due, by the clock of its process."""
         return self.when_s
 
     def __repr__(self) -> str:
@@ -88,10 +91,13 @@ class SimHandle(asyncio.TimerHandle):
 
 
 class Process:
-    """One life of a machine.
+    """One run of a program on a simulated machine.
 
-    `ready` are its callbacks in their order, `queued` whether the scheduler may choose it, `stops`
-    for how many reasons it stands still. `busy_until` is the end of the blocking call it is in.
+    Attributes:
+        ready: The callbacks that are ready to run, in order.
+        queued: Whether the scheduler may choose this process.
+        stops: The number of reasons for which the process is suspended.
+        busy_until: The time at which the current blocking call returns.
     """
 
     def __init__(self, loop: Host, machine: "Machine") -> None:
@@ -110,17 +116,17 @@ class Process:
         self.context.run(NEW_SEED.set, lambda: machine.seeds.getrandbits(64))
 
     def stop(self) -> None:
-        """Stand still until as many `go` as `stop`."""
+        """Suspend the process until every call of `stop` is matched by a call of `go`."""
         self.stops += 1
         self.loop.dequeue(self)
 
     def go(self) -> None:
-        """Take back one `stop`."""
+        """Undo one call of `stop`."""
         self.stops -= 1
         self.loop.enqueue(self)
 
     def stall(self, seconds: float) -> None:
-        """A blocking call: nothing else happens in it for so long, and its clock shows it."""
+        """Simulate a blocking call, which suspends the process and advances its clock by `seconds`."""
         if seconds <= 0 or self.dead:
             return
         now = self.loop.now
@@ -138,13 +144,15 @@ class Process:
 
 
 class Machine:
-    """A name by which it is reached, a disk, clocks, and at most one living process.
+    """A simulated machine with a host name, a disk, clocks, and at most one live process.
 
-    `address` is what others see of it when it connects to them.
-
-    `rate` and `offset_s` set its monotonic clock apart from virtual time, `wall_offset_s` its wall
-    clock. `powered` is False from a loss of power until the next start. `packet_loss` is the share
-    of its packets that must be retransmitted, so that other connections overtake them.
+    Attributes:
+        address: The IP address that peers see when this machine connects to them.
+        rate, offset_s: The speed and offset of the monotonic clock, relative to virtual time.
+        wall_offset_s: The offset of the wall clock.
+        powered: False from a power loss until the next start.
+        packet_loss: The share of outgoing packets that must be retransmitted, which lets other
+            connections overtake them.
     """
 
     def __init__(self, loop: Host, name: str) -> None:
@@ -162,7 +170,7 @@ class Machine:
         self.seeds = loop.stream(f"seeds {name}")
 
     def attach(self, disk: SimDisk) -> None:
-        """Put a disk in: its blocking calls stop this machine's process, its crashes end it."""
+        """Attach a disk, whose blocking calls suspend the process and whose crashes kill it."""
         self.disk = disk
         disk.wall_ms = self.wall_ms
         disk.stall = self._stall
@@ -170,7 +178,10 @@ class Machine:
         disk.on_crash = self.crash
 
     def start(self, main: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
-        """Start a process; it is over when `main` ends or it crashes. A failure is told at once."""
+        """Start a process that runs `main`, and return its main task.
+
+        If `main` raises an exception, the loop's exception handler is called immediately.
+        """
         assert self.process is None or self.process.dead, f"{self.name} runs already"
         self.powered = True
         process = self.process = Process(self.loop, self)
@@ -179,28 +190,31 @@ class Machine:
         return task
 
     def wall_ms(self) -> int:
-        """The wall clock in milliseconds."""
+        """Return the machine's wall clock time in milliseconds."""
         return self.wall_ns() // 1_000_000
 
     def wall_ns(self) -> int:
-        """The wall clock, for the code of production."""
+        """Return the machine's wall clock time in nanoseconds. Production code reads this clock."""
         return _WALL_START_NS + int((self.loop.now + self.wall_offset_s) * 1_000_000_000)
 
     def pause(self) -> None:
-        """SIGSTOP: the process stands still; its kernel goes on accepting and receiving."""
+        """Suspend the process, as SIGSTOP does. The kernel still accepts connections and data."""
         assert self.process is not None, "nothing runs"
         self.loop.note("pause", self.name)
         self.process.stop()
 
     def resume(self) -> None:
-        """SIGCONT; nothing if the process has crashed meanwhile."""
+        """Resume the process, as SIGCONT does. Do nothing if the process is not suspended."""
         self.loop.note("resume", self.name)
         if self.process is not None and self.process.stops:
             self.process.go()
 
     def crash(self, power: bool) -> None:
-        """End the process at once: a kill (its kernel closes its connections), or loss of power
-        (peers hear nothing). No line of its code runs any more."""
+        """Terminate the process immediately, without running any more of its code.
+
+        After a kill, the kernel closes the connections. After a power loss (`power`), the peers are
+        not notified.
+        """
         process = self.process
         if process is None or process.dead:
             return

@@ -1,6 +1,6 @@
 """The reading half of a simulated connection.
 
-What arrives waits in the kernel and is read in pieces that end anywhere.
+Incoming data waits in the simulated kernel, and the process reads it in chunks of arbitrary size.
 """
 
 import asyncio
@@ -15,11 +15,11 @@ from minikafka.sim.sending import Item
 _READ_BYTES: Final = 256 << 10
 _SHORT_READ_SHARE: Final = 0.1
 _SIZE_HINTS: Final = (-1, 65_536)
-"""What asyncio and uvloop ask `get_buffer` for."""
+"""The size hints that asyncio and uvloop pass to `get_buffer`."""
 
 
 class ConnectionEnd(Protocol):
-    """What a receiver tells its transport."""
+    """The transport methods that a `Receiver` calls."""
 
     def close(self) -> None: ...
     def lose(self, error: Exception | None) -> None: ...
@@ -27,7 +27,10 @@ class ConnectionEnd(Protocol):
 
 
 class Receiver:
-    """Owns the kernel's buffer of one end. `acknowledge` tells the peer how much has been read."""
+    """The kernel's receive buffer at one end of a connection.
+
+    `acknowledge` reports to the peer how many bytes the process has read.
+    """
 
     acknowledge: Callable[[int], None]
 
@@ -44,12 +47,12 @@ class Receiver:
         self._read_posted = False
 
     def receive(self, item: Item) -> None:
-        """In the kernel; the process reads it when it comes to it."""
+        """Add an item to the kernel's buffer, and schedule a read by the process."""
         self._inbox.append(item)
         self.read_soon()
 
     def read_soon(self) -> None:
-        """Have the process read, if there is something and it wants to."""
+        """Schedule a read if data is waiting and reading is not paused."""
         if self._inbox and self._may_read() and not self._read_posted:
             self._read_posted = True
             self._loop.post(self._process, self._read)
@@ -63,7 +66,7 @@ class Receiver:
             return
         try:
             self._deliver(self._inbox.popleft())
-        except Exception as error:  # noqa: BLE001  # as in asyncio, the connection dies of it
+        except Exception as error:  # noqa: BLE001  # closes the connection, as in asyncio
             self._transport.fail(error)
         self.read_soon()
 
@@ -93,7 +96,7 @@ class Receiver:
         size = min(size, len(target))  # type: ignore[arg-type]  # a buffer is sized
         if not size:
             raise RuntimeError("get_buffer() returned an empty buffer")
-        target[:size] = item[:size]  # type: ignore[index]  # and writable
+        target[:size] = item[:size]  # type: ignore[index]  # the buffer is writable
         self._taken(item, size)
         protocol.buffer_updated(size)
 
@@ -103,5 +106,5 @@ class Receiver:
         self._link.tell(lambda: self.acknowledge(size))
 
     def has_unread(self) -> bool:
-        """Whether bytes have arrived that the process has not read."""
+        """Return whether bytes have arrived that the process has not read."""
         return any(isinstance(item, memoryview) for item in self._inbox)

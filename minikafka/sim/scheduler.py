@@ -1,8 +1,9 @@
-"""Virtual time and the order of callbacks, decided by a seed.
+"""Virtual time and the order of callbacks, both determined by a seed.
 
-Time begins at 0 and moves to the next timer when nothing is ready, and by a tick with every
-callback, without which polling would never end and few callbacks had a rival to be chosen before.
-Callbacks of one process keep their order, as asyncio promises; which process is next is drawn.
+Time starts at 0 and jumps to the next timer when no callback is ready. Time also advances by one
+tick per callback. Without the tick, polling loops would never end, and callbacks of different
+processes would rarely compete. The callbacks of one process keep their order, as asyncio
+guarantees, and the next process is chosen at random.
 """
 
 import math
@@ -18,8 +19,11 @@ from minikafka.sim.errors import Deadlock, Runaway, VirtualTimeout
 from minikafka.sim.process import PROCESS, Process, SimHandle
 
 Order = Literal["hosts", "shuffle"]
-"""`hosts`: first in, first out within a process. `shuffle` breaks that promise of asyncio, to find
-code that leans on more than it should."""
+"""The order of callbacks within a process.
+
+`hosts` is first in, first out. `shuffle` breaks that guarantee of asyncio, in order to find code
+that depends on the order more than it should.
+"""
 
 TICK_S: Final = 1e-5
 RUNAWAY_CALLBACKS: Final = 1_000_000
@@ -27,12 +31,16 @@ _pack_time: Final = Struct(">f").pack
 
 
 class Scheduler:
-    """The queues. `now` is virtual time in seconds, `steps` counts callbacks.
+    """The callback queues and timers of a simulation.
 
-    `digest` is the trace's checksum, and `trace` its lines where a list was put there. `watch` is
-    called with the process after each of its callbacks, for those who look and touch nothing.
-    `current` is the process whose callback runs; `outside` is the one that everything belongs to
-    that no machine has started: the scenario itself.
+    Attributes:
+        now: The virtual time in seconds.
+        steps: The number of callbacks that have run.
+        digest: The checksum of all traced events.
+        trace: If set to a list, it receives one line per event.
+        watch: A read-only observer that is called with the process after each callback.
+        current: The process whose callback is running.
+        outside: The process for code that belongs to no machine, such as the scenario itself.
     """
 
     current: Process
@@ -53,29 +61,30 @@ class Scheduler:
         self._runnable: list[Process] = []
         self._random = self.stream("scheduler").random
         self._closed = False
-        # Kept until the end: what is collected runs its `finally` blocks, and the dead do nothing.
+        # The objects of dead processes are kept until the loop closes. Collecting them earlier
+        # would run their `finally` blocks, and a dead process must not run any code.
         self._morgue: list[object] = []
 
     # -- the seed and the trace -------------------------------------------------------------------
 
     def stream(self, purpose: str) -> Random:
-        """A random source of its own for each purpose: a draw more on one link moves no other.
+        """Return a separate random generator for `purpose`, so that its draws affect nothing else.
 
-        Only `random()` and `getrandbits()` of it are the same in every version of Python.
+        Only its `random()` and `getrandbits()` give the same results in every Python version.
         """
         return Random(f"{self.seed}/{purpose}")
 
     def note(self, *event: object) -> None:
-        """Fold an event into the digest, which two runs of one seed must share."""
+        """Add an event to the digest and the trace. Two runs of one seed must note the same events."""
         text = repr(event)
         self.digest = zlib.crc32(_pack_time(self.now) + text.encode(), self.digest)
         if self.trace is not None:
             self.trace.append(f"{self.now:.9f} {text}")
 
-    # -- the loop's side --------------------------------------------------------------------------
+    # -- the asyncio interface --------------------------------------------------------------------
 
     def time(self) -> float:
-        """The monotonic clock of the current process, in seconds."""
+        """Return the monotonic time of the current process, in seconds."""
         process = self.current
         machine = process.machine
         now = max(self.now, process.busy_until)
@@ -84,7 +93,7 @@ class Scheduler:
     def call_soon(
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> SimHandle:
-        """Call it next in the process of the context."""
+        """Queue a callback in the process that `context` belongs to."""
         if context is None:
             context = copy_context()
         process = context.get(PROCESS) or self.outside
@@ -95,7 +104,7 @@ class Scheduler:
     def call_soon_threadsafe(
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> SimHandle:
-        """As `call_soon`: there are no threads here."""
+        """Queue a callback like `call_soon`, since the simulation has no threads."""
         return self.call_soon(callback, *args, context=context)
 
     def call_later(
@@ -105,7 +114,7 @@ class Scheduler:
         *args: object,
         context: Context | None = None,
     ) -> SimHandle:
-        """Call it after so many seconds of the process's clock."""
+        """Schedule a callback after `delay` seconds on the clock of the process."""
         return self.call_at(self.time() + delay, callback, *args, context=context)
 
     def call_at(
@@ -115,7 +124,7 @@ class Scheduler:
         *args: object,
         context: Context | None = None,
     ) -> SimHandle:
-        """Call it when the process's clock shows `when`, never earlier."""
+        """Schedule a callback for time `when` on the clock of the process. It never runs early."""
         if context is None:
             context = copy_context()
         process = context.get(PROCESS) or self.outside
@@ -123,33 +132,34 @@ class Scheduler:
         self._push(_virtual_time(when, process), handle)
         return handle
 
-    # -- the world's side -------------------------------------------------------------------------
+    # -- the interface for simulated hardware -----------------------------------------------------
 
     def at(self, moment: float, callback: Callable[..., object], *args: object) -> None:
-        """An event of the world (a packet arrives, a call returns): it runs in no process."""
+        """Schedule an event that runs outside all processes, such as the arrival of a packet."""
         self._push(moment, SimHandle(callback, args, None, None, moment))
 
     def post(self, process: Process, callback: Callable[..., object], *args: object) -> None:
-        """Call it next in a process."""
+        """Queue a callback in `process`."""
         self._put(process, SimHandle(callback, args, process.context, process))
 
     def enqueue(self, process: Process) -> None:
-        """Let the scheduler choose a process that has something to do and may do it."""
+        """Make a process runnable if it has ready callbacks and is neither suspended nor dead."""
         if process.ready and not (process.queued or process.stops or process.dead):
             process.queued = True
             self._runnable.append(process)
 
     def dequeue(self, process: Process) -> None:
-        """Do not choose it any more."""
+        """Remove a process from the runnable processes."""
         if process.queued:
             process.queued = False
             self._runnable.remove(process)
 
     def bury(self, process: Process) -> None:
-        """Keep what is left of a dead process."""
+        """Stop scheduling a dead process, and keep its objects alive until the loop closes."""
         self.dequeue(process)
         for task in process.tasks:
-            task._log_destroy_pending = False  # type: ignore[attr-defined]  # it is not forgotten
+            # suppresses asyncio's warning
+            task._log_destroy_pending = False  # type: ignore[attr-defined]
         self._morgue.append(tuple(process.ready))
         self._morgue.append(process)
         process.ready.clear()
@@ -157,7 +167,10 @@ class Scheduler:
     # -- running ----------------------------------------------------------------------------------
 
     def step(self) -> None:
-        """Run one callback, or move time to the next timer. Raises the loud ends."""
+        """Run one callback, or advance time to the next timer.
+
+        Raises `Deadlock`, `Runaway` or `VirtualTimeout` if the simulation cannot continue.
+        """
         timers = self._timers
         if timers and timers[0][0] <= self.now:
             self._fire_timers()
@@ -195,11 +208,11 @@ class Scheduler:
             self.watch(process)
 
     def failed(self, process: Process, handle: SimHandle, error: BaseException) -> None:
-        """A callback has raised."""
+        """Handle an exception that a callback has raised."""
         raise NotImplementedError
 
     def waiting(self) -> str:
-        """Who waits, for the message of a loud end."""
+        """Describe the unfinished tasks, for the message of a `Deadlock` or `VirtualTimeout`."""
         raise NotImplementedError
 
     def _move_time(self) -> None:
@@ -239,7 +252,7 @@ class Scheduler:
 
 
 def _virtual_time(when: float, process: Process) -> float:
-    """When the clock of a process shows `when`; rounded up, so that no timer is early."""
+    """Convert a time on a process's clock to virtual time, rounding up so that no timer is early."""
     machine = process.machine
     if machine.rate == 1.0 and not machine.offset_s:
         return when

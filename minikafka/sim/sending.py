@@ -1,8 +1,8 @@
 """The writing half of a simulated connection.
 
-What is written waits in the process, goes to the kernel after the callback that wrote it, as far as
-the window has room, and travels over the link as one packet. A buffer that may change is checked
-when it is taken, because real loops read it late.
+Written data waits in the process until the current callback has finished. As much as fits into the
+window then goes to the simulated kernel and crosses the link as one packet. Mutable buffers are
+checked for changes at that point, because real event loops also read them late.
 """
 
 import asyncio
@@ -18,26 +18,27 @@ from minikafka.sim.errors import SimulationError
 from minikafka.sim.process import Process
 
 WINDOW_BYTES: Final = 256 << 10
-"""What is under way or unread; beyond it the writer keeps its bytes."""
+"""The limit on bytes that are in transit or unread. Further bytes stay in the writer's buffer."""
 _HEADER_BYTES: Final = 40
 HIGH_WATER: Final = 64 << 10
 _RETRANSMISSION_S: Final = 0.01
 _MAX_BACKOFF: Final = 90
 
 Item = memoryview | ConnectionResetError | None
-"""What travels: bytes, a reset, or the end (None)."""
+"""An item in transit on a connection: data, a reset, or None for the end of the stream."""
 
 
 def reset_error() -> ConnectionResetError:
-    """What a peer learns of a reset."""
+    """Return the exception that a peer receives when its connection is reset."""
     return ConnectionResetError(errno.ECONNRESET, os.strerror(errno.ECONNRESET))
 
 
 class Sender:
-    """Owns what one end has written, until the other has read it. `number` names it in the trace.
+    """Tracks the data that one end of a connection has written until the other end has read it.
 
-    `deliver` hands an item to the peer's kernel. `on_flushed` is called whenever the process has no
-    bytes left. `is_silent` means that its machine has lost power.
+    `number` identifies the connection in the trace. `deliver` passes an item to the peer's kernel.
+    `on_flushed` is called whenever the process's write buffer is empty after a flush. `is_silent`
+    is true once the sender's machine has lost power.
     """
 
     deliver: Callable[[Item], None]
@@ -55,7 +56,8 @@ class Sender:
         self._link = link
         self._random = link.random
         self._on_flushed = on_flushed
-        # In the process; in the kernel's hands, under way or unread; on the wire.
+        # `_out` is the process's write buffer. `_flight_bytes` counts the bytes that are in transit
+        # or unread, and `_wire` has the items that are in transit.
         self._out: deque[tuple[memoryview, int | None]] = deque()
         self._flight_bytes = 0
         self._wire: deque[Item] = deque()
@@ -63,7 +65,7 @@ class Sender:
         self._paused = self._flush_posted = self._stopped = False
 
     def write(self, data: Any) -> None:
-        """Send it after this callback."""
+        """Buffer `data`, and send it after the current callback."""
         view = memoryview(data).cast("B")
         if not view:
             return
@@ -75,23 +77,23 @@ class Sender:
             self.protocol.pause_writing()
 
     def send_end(self, *, reset: bool) -> None:
-        """Send a FIN or an RST behind what the kernel has."""
+        """Send a FIN, or an RST if `reset` is true, after the data that the kernel has accepted."""
         self._send(_HEADER_BYTES, reset_error() if reset else None)
 
     def stop(self) -> None:
-        """Drop what the kernel has not taken."""
+        """Stop sending, and drop the data that the kernel has not accepted."""
         self._stopped = True
         self._out.clear()
         self.buffered_bytes = 0
 
     def acknowledged(self, size: int) -> None:
-        """The peer has read so much: the window has room for it."""
+        """Reopen the window by `size` bytes, which the peer has read."""
         self._flight_bytes -= size
         if self._out:
             self.flush_soon()
 
     def flush_soon(self) -> None:
-        """Hand what is written to the kernel after this callback."""
+        """Pass the buffered data to the kernel after the current callback."""
         if not self._flush_posted:
             self._flush_posted = True
             self._loop.post(self._process, self._flush)
@@ -122,7 +124,8 @@ class Sender:
             if len(data) > room:
                 rest = data[room:]
                 if checksum is not None:
-                    rest = memoryview(bytes(rest))  # checked once; from here on the copy counts
+                    # The buffer has been checked, so the rest is sent from a copy.
+                    rest = memoryview(bytes(rest))
                 self._out.appendleft((rest, None))
             room -= len(parts[-1])
         return b"".join(parts)
@@ -131,20 +134,21 @@ class Sender:
         self._wire.append(item)
         now = self._loop.now
         if self._process.machine.packet_loss and self._random() < self._process.machine.packet_loss:
-            # TCP sends the packet again; only what follows on this connection waits for it.
+            # TCP retransmits the packet, which delays only the later data on this connection.
             delay_s = _RETRANSMISSION_S * _MAX_BACKOFF ** self._random()
             self._stalled_until = max(self._stalled_until, now + delay_s)
-        # Each packet draws its time; a connection's own order stays, for arrivals take turns.
+        # Each packet has a random latency. The connection stays in order because each arrival
+        # delivers the oldest item in transit.
         if now < self._stalled_until:
             self._loop.at(self._stalled_until, self._link.send, size, self._arrived)
         else:
             self._link.send(size, self._arrived)
 
     def _arrived(self) -> None:
-        """The next item on the wire has got through to the peer's kernel."""
+        """Deliver the oldest item in transit to the peer's kernel."""
         item = self._wire.popleft()
         if self.is_silent and isinstance(item, memoryview):
-            return  # nobody is left to send it again
+            return  # The sender has lost power, so the data is lost.
         size = len(item) if isinstance(item, memoryview) else "end" if item is None else "reset"
         self._loop.note("net", self._number, size)
         self.deliver(item)

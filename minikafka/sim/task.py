@@ -1,4 +1,4 @@
-"""A task with a hash of its own."""
+"""An asyncio task with a deterministic hash."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -7,7 +7,9 @@ from typing import Any
 
 
 class SimTask(asyncio.Task[Any]):
-    """A task that hashes by its number: sets of tasks iterate alike in every run."""
+    """A task that hashes by its sequence number, so that sets of tasks have the same order in every
+    run.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,6 @@
-"""One end of a simulated connection: asyncio's transport over a `Sender` and a `Receiver`."""
+"""One end of a simulated connection, implemented as an asyncio transport over a `Sender` and a
+`Receiver`.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -10,12 +12,15 @@ from minikafka.sim.receiving import Receiver
 from minikafka.sim.sending import HIGH_WATER, Item, Sender, reset_error
 
 _REBOOT_S: Final = 30.0
-"""After so long a machine that lost power answers old connections, with a reset."""
+"""The time after which a machine that lost power resets its old connections."""
 
 
 class SimTransport(asyncio.Transport):
-    """Made by `Network`, begun in the process. Owns the connection's state: it is closing once the
-    process knows of its end, and lost once connection_lost is due or the process is dead."""
+    """The asyncio transport of a simulated connection. `Network` creates it, and `begin` starts it.
+
+    The transport is closing once its process knows that the connection is ending. It is lost once
+    `connection_lost` has been scheduled or the process is dead.
+    """
 
     def __init__(
         self,
@@ -38,18 +43,21 @@ class SimTransport(asyncio.Transport):
         process.transports[self] = None
 
     def pair(self, peer: "SimTransport") -> None:
-        """Make the two the ends of one connection."""
+        """Join this transport and `peer` as the two ends of one connection."""
         for one, other in ((self, peer), (peer, self)):
             one._sender.deliver = other._receive
             one._receiver.acknowledge = other._sender.acknowledged
 
-    # -- the connection's life --------------------------------------------------------------------
+    # -- connection lifecycle ---------------------------------------------------------------------
 
     def begin(
         self, factory: Callable[[], asyncio.BaseProtocol], future: asyncio.Future[Any] | None
     ) -> None:
-        """In the process: the connection is there. `future` is that of `create_connection`."""
-        if self._lost:  # during the handshake
+        """Create the protocol for an established connection. This runs in the transport's process.
+
+        `future` is the future that `create_connection` awaits, or None on the accepting side.
+        """
+        if self._lost:  # The connection was reset during the handshake.
             if future is not None and not future.done():
                 future.set_exception(reset_error())
             return
@@ -64,15 +72,18 @@ class SimTransport(asyncio.Transport):
         self._receiver.read_soon()
 
     def lose(self, error: Exception | None) -> None:
-        """No more bytes either way; the protocol will be told."""
+        """Stop the traffic in both directions, and schedule the protocol's `connection_lost`."""
         if not self._lost:
             self._disconnect()
             if self._protocol is not None:
                 self._loop.post(self._process, self._protocol.connection_lost, error)
 
     def die(self, *, reset: bool) -> None:
-        """The process is gone. What its kernel holds still travels, then a reset; without power
-        nothing, for a while."""
+        """Close the connection because its process has died.
+
+        With `reset`, the peer receives the data that the kernel had accepted, followed by a reset.
+        After a power loss, the peer receives nothing until the machine has rebooted.
+        """
         self._disconnect()
         self._sender.is_silent = not reset
         if reset:
@@ -81,7 +92,7 @@ class SimTransport(asyncio.Transport):
             self._loop.at(self._loop.now + _REBOOT_S, lambda: self._sender.send_end(reset=True))
 
     def fail(self, error: Exception) -> None:
-        """The protocol has raised."""
+        """Report an exception that the protocol has raised, and reset the connection."""
         self._loop.call_exception_handler(
             {"message": "a protocol failed", "exception": error, "transport": self}
         )
@@ -98,26 +109,27 @@ class SimTransport(asyncio.Transport):
         if not self._lost:
             self._receiver.receive(item)
         elif isinstance(item, memoryview) and self._process.machine.powered:
-            self._sender.send_end(reset=True)  # nobody takes it, and the kernel says so
+            # A kernel answers data for a closed socket with a reset.
+            self._sender.send_end(reset=True)
 
     def _flushed(self) -> None:
         if self._end_wanted and not self._end_sent:
             self._end_sent = True
-            # A kernel that closes over unread bytes says so.
+            # A kernel sends a reset when a socket is closed with unread data.
             self._sender.send_end(reset=self._closing and self._receiver.has_unread())
         if self._closing:
             self.lose(None)
 
-    # -- what protocols call ----------------------------------------------------------------------
+    # -- the asyncio interface --------------------------------------------------------------------
 
     def abort(self) -> None:
-        """End now. Whether the peer sees a reset or an ordinary end is drawn, as with kernels."""
+        """Close immediately. The peer sees either a reset or a normal close, as with real kernels."""
         if not self._lost:
             self._sender.send_end(reset=self._random() < 0.5)
             self.lose(None)
 
     def write(self, data: Any) -> None:
-        """Send it after this callback."""
+        """Buffer `data`, and send it after the current callback."""
         if self._closing:
             return
         if self._end_wanted:
@@ -125,60 +137,51 @@ class SimTransport(asyncio.Transport):
         self._sender.write(data)
 
     def writelines(self, list_of_data: Iterable[Any]) -> None:
-        """Write each."""
         for data in list_of_data:
             self.write(data)
 
     def write_eof(self) -> None:
-        """Say that there is no more, after all that was written."""
+        """Close the writing side after all buffered data has been sent."""
         self._end_wanted = True
         self._sender.flush_soon()
 
     def can_write_eof(self) -> bool:
-        """Yes."""
         return True
 
     def close(self) -> None:
-        """Send what was written, then end; nothing more is read."""
+        """Stop reading, send the buffered data, and then close the connection."""
         if not self._closing:
             self._closing = self._receiver.is_closed = self._end_wanted = True
             self._sender.flush_soon()
 
     def is_closing(self) -> bool:
-        """Whether it is closed or about to be."""
         return self._closing
 
     def get_write_buffer_size(self) -> int:
-        """Bytes that the kernel has not taken."""
+        """Return the number of written bytes that the kernel has not accepted yet."""
         return self._sender.buffered_bytes
 
     def get_write_buffer_limits(self) -> tuple[int, int]:
-        """(low, high)"""
         return self._sender.low_water, self._sender.high_water
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """When to pause and resume the protocol."""
         self._sender.high_water = (HIGH_WATER if low is None else 4 * low) if high is None else high
         self._sender.low_water = self._sender.high_water // 4 if low is None else low
 
     def pause_reading(self) -> None:
-        """Leave arriving bytes in the kernel."""
+        """Stop delivering data to the protocol. Incoming bytes stay in the kernel."""
         self._receiver.is_paused = True
 
     def resume_reading(self) -> None:
-        """Read again."""
         self._receiver.is_paused = False
         self._receiver.read_soon()
 
     def is_reading(self) -> bool:
-        """Whether bytes are delivered."""
         return not (self._receiver.is_paused or self._closing)
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        """Deliver to this one."""
         self._protocol = self._sender.protocol = self._receiver.protocol = protocol
 
     def get_protocol(self) -> asyncio.BaseProtocol:
-        """Who is delivered to."""
         assert self._protocol is not None, "made"
         return self._protocol

@@ -1,7 +1,8 @@
-"""Simulates a cluster of whole brokers with its clients and faults, and checks Kafka's guarantees.
+"""Simulation of a cluster of complete brokers with clients and faults, checked against Kafka's
+guarantees.
 
-`parameters` are drawn from the seed, `topologies` has the nodes and their settings, `schedule` the
-faults; `scenario` runs them. The checkers ask no broker: `watcher` looks after every callback at
-what a node believes, and `metadata_checker` and `partition_checker` compare it with the bytes on
-the simulated disks.
+`parameters` draws the parameters of a run from its seed, `topologies` defines the nodes, `schedule`
+plans the faults, and `scenario` runs the workload. The checkers send no requests. Instead,
+`watcher` inspects a node's state after every callback, and `metadata_checker` and
+`partition_checker` compare that state with the bytes on the simulated disks.
 """

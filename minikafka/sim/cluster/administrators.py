@@ -27,7 +27,7 @@ _EXPECTED: Final = (
 
 
 class Creator(Application):
-    """Creates the topics of the workload."""
+    """A client that creates the topics of the workload."""
 
     async def _run_once(self) -> None:
         async with Admin(
@@ -43,10 +43,10 @@ class Creator(Application):
 
 
 class Administrator(Application):
-    """Sends random admin requests until `stop`."""
+    """A client that sends random admin requests until `stop` is called."""
 
     def __init__(self, *args: object, metadata: MetadataChecker) -> None:
-        super().__init__(*args)  # type: ignore[arg-type]  # those of Application
+        super().__init__(*args)  # type: ignore[arg-type]  # Application's arguments
         self._metadata = metadata
         self._made = 0
 
@@ -88,7 +88,7 @@ class Administrator(Application):
         await admin.delete_topic(name)
 
     async def _delete_records(self, admin: Admin) -> None:
-        """Delete the records before a random offset."""
+        """Delete the records of a random partition up to a random offset."""
         topic = self._any_topic()
         place = TopicPartition(topic.name, int(self._random() * topic.partitions))
         found = await admin.list_offsets({place: LATEST})
@@ -98,7 +98,7 @@ class Administrator(Application):
         self._findings.reach("records deleted")
 
     async def _reassign(self, admin: Admin) -> None:
-        """Reassign a partition to other replicas or another order, or cancel a reassignment."""
+        """Move a partition to other replicas, reorder its replicas, or cancel its reassignment."""
         topic = self._any_topic()
         known = self._metadata.image.topics.get(topic.name)
         brokers = list(self._metadata.image.brokers)

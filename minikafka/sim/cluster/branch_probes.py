@@ -1,7 +1,7 @@
-"""Counts situations inside of brokers that leave no trace in metadata or logs.
+"""Probes that count events inside brokers which leave no trace in the metadata or the logs.
 
-While a simulation runs, some methods of the production code are wrapped. The wrapper recognizes a
-situation by the object before the call and by what the call returns or raises.
+While a simulation runs, some methods of the production code are wrapped. Each wrapper recognizes
+its event from the object's state before the call and from the call's result or exception.
 """
 
 from collections.abc import Callable, Iterator
@@ -26,8 +26,11 @@ from minikafka_client.consumer.nearest import NearestReplicas
 
 
 class _Probe(NamedTuple):
-    """A call of `method` counts as `branch` if `begins(object)` is true before it and
-    `ends(outcome)` after it, where the outcome is what it returns or raises."""
+    """A rule that counts some calls of `method` as occurrences of `branch`.
+
+    A call counts if `begins(object)` is true before the call and `ends(outcome)` is true
+    afterwards. The outcome is the return value or the raised `KafkaError`.
+    """
 
     branch: str
     owner: object
@@ -81,8 +84,11 @@ _PROBES: Final = (
 
 @contextmanager
 def loading_in_chunks(size_bytes: int) -> Iterator[None]:
-    """Coordinators load this much of their log at a time. Simulated logs are short, and requests
-    would never meet a coordinator that is loading."""
+    """Make coordinators load their logs in chunks of `size_bytes` inside the `with` block.
+
+    Simulated logs are short, so with the normal chunk size no request would ever reach a
+    coordinator that is still loading.
+    """
     usual = coordinator_loader._PIECE_BYTES
     coordinator_loader._PIECE_BYTES = size_bytes
     try:
@@ -93,7 +99,7 @@ def loading_in_chunks(size_bytes: int) -> Iterator[None]:
 
 @contextmanager
 def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
-    """Call `reach(branch)` at every occurrence, until the end of the block."""
+    """Call `reach(branch)` whenever a probe detects its event inside the `with` block."""
     with ExitStack() as stack:
         for sighting in _PROBES:
             found = getattr(sighting.owner, sighting.method)

@@ -1,7 +1,7 @@
-"""All requests of the simulated clients with their responses, and the checks on them.
+"""The history of the simulated clients' requests and responses, and the checks on that history.
 
-Every record has a unique value. A response is compared with what `PartitionChecker` knows to be
-committed as soon as it arrives, and again with the logs at the end.
+Every record has a unique value. Each response is checked twice: on arrival against the records that
+`PartitionChecker` knows to be committed, and at the end of the run against the logs.
 """
 
 from collections.abc import Callable, Mapping
@@ -22,7 +22,7 @@ GROUPS: Final = "committed offsets are never lost"
 
 
 class Sent(NamedTuple):
-    """A record that was sent. `idempotent` means acks=all, too."""
+    """A record that a producer has sent. An `idempotent` producer also uses acks=all."""
 
     producer: str
     topic: str
@@ -32,7 +32,7 @@ class Sent(NamedTuple):
 
 
 class Place(NamedTuple):
-    """The position of a record."""
+    """The topic, partition and offset of a record."""
 
     topic: str
     partition: int
@@ -45,7 +45,7 @@ def name_of(value: bytes) -> str:
 
 
 class ClientHistory:
-    """The history of one simulated cluster."""
+    """Records the responses that clients receive from one cluster, and checks them."""
 
     def __init__(
         self,
@@ -68,30 +68,30 @@ class ClientHistory:
         self._note = note
 
     def may_be_lost(self, value: bytes, place: Place) -> bool:
-        """Whether Kafka may lose this record without breaking a guarantee."""
+        """Return whether Kafka may lose this record without breaking a guarantee."""
         topic = self._image.topics.get(place.topic)
         key = None if topic is None else (topic.topic_id, place.partition)
         return (key, place.offset, value) in self._truth.lost
 
     def may_be_gone(self, value: bytes, place: Place) -> bool:
-        """Whether it may be lost, or was deleted by DeleteRecords."""
+        """Return whether the record may have been lost legitimately or deleted by DeleteRecords."""
         deleted = self._deleted.get((place.topic, place.partition), 0)
         return place.offset < deleted or self.may_be_lost(value, place)
 
     @property
     def all_may_be_gone(self) -> bool:
-        """Whether this holds for all acknowledged records."""
+        """Whether some records were acknowledged and all of them may have been lost or deleted."""
         acknowledged = self.acknowledged
         return bool(acknowledged) and all(
             self.may_be_gone(value, place) for value, place in acknowledged.items()
         )
 
     def send(self, value: bytes, producer: str, place: TopicPartition, *, idempotent: bool) -> None:
-        """A producer sends a record."""
+        """Record that a producer is sending `value` to a partition."""
         self.sent[value] = Sent(producer, *place, idempotent, len(self.sent))
 
     def acknowledge(self, value: bytes, place: Place) -> None:
-        """The producer has got its offset."""
+        """Record an acknowledgement. With acks=all, require that the record is committed."""
         self._note("acknowledged", name_of(value), *place)
         self.acknowledged[value] = place
         sent = self.sent[value]
@@ -99,7 +99,7 @@ class ClientHistory:
             self._require_committed(LOST, value, place, "acknowledged")
 
     def see(self, place: Place, value: bytes) -> None:
-        """A consumer has got a record."""
+        """Record that a consumer has read `value`, and check it against the committed log."""
         self._note("read", name_of(value), *place)
         if value not in self.sent:
             self._findings.violate(SERVED, f"{place}: nobody has sent {value[:40]!r}")
@@ -122,16 +122,16 @@ class ClientHistory:
         self._findings.require(found == value, checker, sentence)
 
     def created(self, topic: str) -> None:
-        """CreateTopics has succeeded."""
+        """Require that a topic is in the committed metadata once CreateTopics has succeeded."""
         self.on_topic_created(topic)
         known = topic in self._image.topics
         if not known:
             self._findings.violate(CREATED, f"{topic} is created, and that is not committed")
 
-    # -- the ends of logs -------------------------------------------------------------------------
+    # -- log end offsets --------------------------------------------------------------------------
 
     def ends(self, partition: TopicPartition) -> dict[int, int]:
-        """The largest high watermark that any node has had, by leader epoch."""
+        """Return the largest high watermark that any node has had in each leader epoch."""
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return {}
@@ -140,8 +140,10 @@ class ClientHistory:
     def told_end(
         self, partition: TopicPartition, epoch: int, end: int, before: Mapping[int, int]
     ) -> None:
-        """ListOffsets has returned a log end; `before` is what `ends` was at the request. A leader
-        must not return an end below those of former leader epochs.
+        """Check a log end offset that ListOffsets has returned.
+
+        A leader must not return an offset below a high watermark of its own or an earlier leader
+        epoch. `before` is the result of `ends` from just before the request.
         """
         self._note("end", *partition, epoch, end)
         topic = self._image.topics.get(partition[0])
@@ -153,7 +155,7 @@ class ClientHistory:
         self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, sentence)
 
     def delete(self, partition: TopicPartition, before: int) -> None:
-        """DeleteRecords is about to be sent."""
+        """Record that a client is about to delete the records below offset `before`."""
         self._deleted[partition] = max(before, self._deleted.get(partition, 0))
 
     def require_deleted(self, partition: TopicPartition, before: int) -> None:
@@ -166,13 +168,13 @@ class ClientHistory:
     # -- groups -----------------------------------------------------------------------------------
 
     def commit(self, group: str, partition: TopicPartition, offset: int) -> None:
-        """OffsetCommit has succeeded."""
+        """Record that an OffsetCommit request has succeeded."""
         self._note("offset", group, *partition, offset)
         key = (group, partition)
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
 
     def judge_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
-        """Compare the committed offsets with those that the coordinator has at the end."""
+        """Require that the coordinator's final offsets are not below the acknowledged commits."""
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
                 continue
@@ -180,7 +182,7 @@ class ClientHistory:
             self._findings.require(found.get(partition, -1) >= offset, GROUPS, sentence)
 
     def _was_at_risk(self, name: str, index: int) -> bool:
-        """Whether records may have been lost; then a group may have reset its offsets."""
+        """Return whether the partition may have lost records, which lets a group reset offsets."""
         topic = self._image.topics.get(name)
         return topic is not None and self._truth.log((topic.topic_id, index)).was_at_risk
 
@@ -190,10 +192,12 @@ class ClientHistory:
             self._truth.log((topic.topic_id, index)).was_at_risk for index in topic.partitions
         )
 
-    # -- in the end -------------------------------------------------------------------------------
+    # -- final checks -----------------------------------------------------------------------------
 
     def judge(self, topic: str, found: dict[Place, bytes]) -> None:
-        """Compare everything with the content of a topic at the end."""
+        """Compare the final content of a topic with the records that were sent, acknowledged and
+        read.
+        """
         verdict = self._findings
         places: dict[bytes, Place] = {}
         once = self._without_returned(found)
@@ -221,8 +225,10 @@ class ClientHistory:
         self._judge_order(once)
 
     def _without_returned(self, found: dict[Place, bytes]) -> dict[Place, bytes]:
-        """Without records that a loss of power has removed and a later one has restored, after
-        their producer had sent them again: Kafka cannot detect these duplicates.
+        """Return `found` without the duplicates that Kafka cannot detect.
+
+        Such a duplicate arises when a power loss removes a record, the producer sends the record
+        again, and a later power loss restores the first copy.
         """
         last = {found[place]: place for place in sorted(found)}
         return {

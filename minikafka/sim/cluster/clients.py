@@ -1,7 +1,7 @@
-"""Client applications, each on a machine of its own, that use the SDK and record what they do.
+"""Simulated client applications that use the SDK and report their results to `ClientHistory`.
 
-After an error an application starts again, and the outcome of the failed request stays unknown.
-After `stop` it ends as soon as it has done a minimum of work.
+Each application runs on a separate machine. It restarts after an error, and the outcome of the
+failed request stays unknown. After `stop`, it exits as soon as it has done a minimum of work.
 """
 
 import asyncio
@@ -28,7 +28,7 @@ API_TIMEOUT_MS: Final = 4_000
 
 
 class Application:
-    """Runs until `stop`, and starts again after errors."""
+    """The base class of clients that run until `stop` is called and restart after errors."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class Application:
         self._stopped = False
 
     def stop(self) -> None:
-        """End after the minimum of work."""
+        """Make the application exit once it has done its minimum of work."""
         self._stopped = True
 
     @property
@@ -75,18 +75,20 @@ class Application:
 
 
 class Writer(Application):
-    """Sends unique values: idempotent with acks=all, or with acks=1."""
+    """An idempotent producer that sends unique values with acks=all."""
 
     idempotent = True
 
     def __init__(self, *args: object) -> None:
-        super().__init__(*args)  # type: ignore[arg-type]  # those of Application
+        super().__init__(*args)  # type: ignore[arg-type]  # Application's arguments
         self._lives = 0
         self._written = 0
 
     @property
     def has_more_to_do(self) -> bool:
-        """After `stop` until `parameters.records` have been sent."""
+        """Whether the writer must send more records. After `stop`, its goal is
+        `parameters.records`.
+        """
         return self._written < (self._parameters.records if self._stopped else _RECORDS_MAX)
 
     async def _run_once(self) -> None:
@@ -114,7 +116,7 @@ class Writer(Application):
         return max(pause_s, min([_IDLE_S, *ahead]))
 
     async def _burst(self, producer: Producer) -> bool:
-        """Send several records; whether all were acknowledged."""
+        """Send several records, and return whether all of them were acknowledged."""
         deliveries = []
         for _ in range(1 + int(self._random() * _BURST)):
             topic = self._any_topic()
@@ -142,13 +144,15 @@ class Writer(Application):
 
 
 class AcksOneWriter(Writer):
-    """With acks=1."""
+    """A producer that sends unique values with acks=1 and without idempotence."""
 
     idempotent = False
 
 
 class Reader(Application):
-    """Reads all topics from their beginning again and again, with a client.rack or without."""
+    """A consumer that repeatedly reads all topics from the beginning, in some seeds with
+    `client.rack`.
+    """
 
     async def _run_once(self) -> None:
         topics = [topic.name for topic in self._parameters.topics]
@@ -171,15 +175,19 @@ class Reader(Application):
 
 
 class Member(Application):
-    """A member of a consumer group that commits what it has read."""
+    """A consumer group member that commits the offsets of the records it has read."""
 
     def __init__(self, *args: object, group: str) -> None:
-        super().__init__(*args)  # type: ignore[arg-type]  # those of Application
+        super().__init__(*args)  # type: ignore[arg-type]  # Application's arguments
         self._group = group
 
     @property
     def has_more_to_do(self) -> bool:
-        """After `stop` until the group has committed an offset, if there are records."""
+        """Whether the member must keep consuming.
+
+        After `stop`, the member continues until the group has committed an offset, unless all
+        acknowledged records may have been lost or deleted.
+        """
         return not self._stopped or not (self._history.offsets or self._history.all_may_be_gone)
 
     async def _run_once(self) -> None:
@@ -209,7 +217,8 @@ class Member(Application):
             self._history.see(place, record.value or b"")
             offsets[TopicPartition(record.topic, record.partition)] = record.offset + 1
         if self._stopped and batch is None:
-            # All is read. The last commits may have succeeded without a response, so repeat them.
+            # All records have been read. The last commits may have succeeded without a response, so
+            # the member repeats them.
             offsets = {place: await consumer.position(place) for place in consumer.assignment}
         if offsets:
             await consumer.commit(offsets)
@@ -218,7 +227,7 @@ class Member(Application):
 
 
 class Poller(Application):
-    """Sends ListOffsets for the log ends again and again."""
+    """A client that repeatedly requests the log end offsets with ListOffsets."""
 
     async def _run_once(self) -> None:
         config = ClientConfig(

@@ -24,10 +24,15 @@ from minikafka.sim.node import BrokerNode
 
 LIMIT_S: Final = 400.0
 SETTLES_S: Final = 20.0
-"""The cluster must recover within this time: less than any default timeout of 30 s, so that no
-needless wait for one goes unnoticed."""
+"""The time within which the cluster must recover after the faults.
+
+The limit is shorter than the default timeouts of 30 s, so a needless wait for one of those timeouts
+fails the seed.
+"""
 _STOPS_S: Final = 60.0
-"""A clean stop flushes hundreds of tiny segments, and the disk may take 50 ms for each file."""
+"""The time limit for a graceful shutdown, which flushes hundreds of tiny segments at up to 50 ms
+each.
+"""
 _LOOK_AGAIN_S: Final = 0.1
 NO_EXCEPTION: Final = "no unexpected exception is raised"
 AVAILABLE: Final = "everything is available again after the faults"
@@ -52,8 +57,10 @@ class ClusterOutcome(NamedTuple):
 
 
 class SimCluster:
-    """The nodes of one seed. `branches` are the situations that `findings` may count. Unless it
-    `is_watched`, the checkers of metadata and partitions are told nothing.
+    """The nodes of one simulation run, with their checkers and the fault injector.
+
+    `branches` names the situations that `findings` may count. If `is_watched` is false, the
+    metadata and partition checkers receive no events.
     """
 
     def __init__(
@@ -106,7 +113,9 @@ class SimCluster:
         node.after_crash = lambda power: self.unclean_shutdowns.crashed(node_id, power)
 
     async def start(self, stagger_s: float) -> None:
-        """Start every node, as a service manager does, each up to `stagger_s` after the last."""
+        """Start the nodes up to `stagger_s` seconds apart, and restart each node whenever it is
+        down.
+        """
         random = self.loop.stream("begin").random
         for node in self.nodes.values():
             await asyncio.sleep(0.001 + stagger_s * random())
@@ -114,18 +123,21 @@ class SimCluster:
             self.loop.create_task(self.fault_injector.keep_running(node))
 
     async def recover(self) -> None:
-        """After the faults: wait for leaders, full ISRs and equal replicas."""
+        """Wait until every partition has a leader, a full ISR and identical replicas."""
         await self.until(_STOPS_S, self._who_is_stopping)
         await self.until(SETTLES_S, self.what_is_missing)
         await self.until(SETTLES_S, self._who_is_behind)
 
     def connect(self, clients: list[str]) -> None:
-        """Set up the links between all nodes and these client machines, which faults may cut."""
+        """Register the client machines whose links faults may cut, and set the network jitter."""
         self.fault_injector.clients = clients
         self.loop.network.jitter_s = self.parameters.jitter_s
 
     def play(self, scenario: Coroutine[Any, Any, None], *, until_violated: bool) -> None:
-        """Run `scenario` to its end, or to the first violation. The results are in `findings`."""
+        """Run `scenario` and collect the results in `findings`.
+
+        With `until_violated`, the run stops at the first violation.
+        """
         loop, findings = self.loop, self.findings
         if until_violated:
             findings.on_violation = loop.interrupt
@@ -151,7 +163,7 @@ class SimCluster:
     def outcome(
         self, seed: int, schedule: list[Fault], acknowledged: int, lost: int
     ) -> ClusterOutcome:
-        """The result of `play`, with the workload's counts of records."""
+        """Return the result of the finished run, including the workload's record counts."""
         return ClusterOutcome(
             seed=seed,
             parameters=self.parameters,
@@ -171,7 +183,11 @@ class SimCluster:
     # -- waiting ----------------------------------------------------------------------------------
 
     async def until(self, at_most_s: float, obstacle: Callable[[], str]) -> None:
-        """Wait until `obstacle` names none any more; a violation after `at_most_s`."""
+        """Wait until `obstacle` returns an empty string.
+
+        If that takes longer than `at_most_s`, report the returned text as an availability
+        violation.
+        """
         deadline = self.loop.time() + at_most_s
         while reason := obstacle():
             if self.loop.time() > deadline:
@@ -182,7 +198,7 @@ class SimCluster:
     async def within(
         self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], sentence: str
     ) -> None:
-        """Wait for `tasks`; `sentence` describes the violation after `at_most_s`."""
+        """Wait for `tasks`. Report the violation `sentence` if they take longer than `at_most_s`."""
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
         for task in done:
             if not task.cancelled() and (error := task.exception()) is not None:
@@ -192,7 +208,7 @@ class SimCluster:
             self.findings.violate(AVAILABLE, f"after {at_most_s:g} s {sentence}: {waiting}")
 
     def who_is_down(self) -> str:
-        """The nodes that are starting, stopping or not running."""
+        """Describe the nodes that are starting, stopping or down. Return "" if all are serving."""
         down = [node_id for node_id, node in self.nodes.items() if not node.is_serving]
         return f"nodes {down} are down" if down else ""
 
@@ -201,7 +217,11 @@ class SimCluster:
         return f"the clean stop of {stopping} has not ended" if stopping else ""
 
     def what_is_missing(self) -> str:
-        """The first partitions without a leader or a full ISR, and fenced brokers."""
+        """Describe up to three fenced brokers or unhealthy partitions, or return "" if there are
+        none.
+
+        A partition is unhealthy if it has no leader, lacks a full ISR, or is being reassigned.
+        """
         image = self.metadata.image
         lacking = [
             f"{topic.name}-{index} is {partition}"
@@ -214,7 +234,7 @@ class SimCluster:
         return "; ".join(lacking[:3])
 
     def _who_is_behind(self) -> str:
-        """The first replicas that lack records, or do not know that these are committed."""
+        """Describe up to three replicas whose log end or high watermark lags, or return ""."""
         ends: dict[str, dict[int, tuple[int, int]]] = {}
         behind = []
         for node_id, node in self.nodes.items():

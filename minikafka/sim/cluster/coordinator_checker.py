@@ -1,4 +1,4 @@
-"""Checks coordinators: a write that the log refuses is noticed by nobody but who asked for it."""
+"""Checks that a rejected coordinator write affects only the client that requested the write."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,7 +12,7 @@ from minikafka.sim.cluster.findings import Findings
 
 @contextmanager
 def watch_refused_writes(findings: Findings) -> Iterator[None]:
-    """Look at every operation of every coordinator, until the end of the block."""
+    """Check every operation of every coordinator inside the `with` block."""
     apply = CoordinatorContext._apply
 
     @wraps(apply)
@@ -29,7 +29,7 @@ def watch_refused_writes(findings: Findings) -> Iterator[None]:
             )
         return is_written
 
-    CoordinatorContext._apply = watched  # type: ignore[method-assign]  # what is being watched
+    CoordinatorContext._apply = watched  # type: ignore[method-assign]  # the method under test
     try:
         yield
     finally:

@@ -1,4 +1,4 @@
-"""Injects the scheduled faults into a cluster, and ends each of them."""
+"""Injects the scheduled faults into a cluster and removes each fault when its time is over."""
 
 import asyncio
 import errno
@@ -25,14 +25,18 @@ _MANY_BYTES: Final = 1 << 40
 
 Pair = tuple[str, str]
 WorkloadFault = Callable[[Callable[[], float]], Awaitable[None]]
-"""Is given the random stream of its fault."""
+"""A coroutine function that injects a fault. Its argument is that fault's random stream."""
 
 
 class FaultInjector:
-    """`injected` counts the faults by kind; `clients` are machines whose links may be cut.
+    """Injects faults into the nodes of a cluster and into the links between machines.
 
-    A workload may add kinds of its own (`workload_faults`), and delay each fault until a critical
-    moment (`aim`).
+    `injected` counts the faults by kind. `clients` lists the client machines whose links may be
+    cut. With `clients_are_peers`, the faults that normally affect links between nodes affect the
+    links to these clients instead.
+
+    A workload can add kinds of faults to `workload_faults`, and can set `aim` to delay each fault
+    until a critical moment.
     """
 
     def __init__(
@@ -58,8 +62,10 @@ class FaultInjector:
         self.injected: dict[str, int] = {}
 
     async def run(self, schedule: list[Fault], start_s: float = 0.0) -> None:
-        """Inject all faults, counting their times from `start_s`; return when the last one has
-        ended."""
+        """Inject the faults of `schedule`, and return when the last fault is over.
+
+        The times in the schedule are relative to `start_s`.
+        """
         running = []
         for fault in schedule:
             await asyncio.sleep(max(0.001, start_s + fault.at_s - self._loop.time()))
@@ -73,7 +79,7 @@ class FaultInjector:
             node.disk.cancel_crash()
 
     def was_active_since(self, moment_s: float) -> bool:
-        """Whether any fault has been in effect between then and now."""
+        """Return whether any fault has been in effect since `moment_s`."""
         return self._active > 0 or self._last_ended_s >= moment_s
 
     async def keep_running(self, node: BrokerNode) -> None:
@@ -83,8 +89,8 @@ class FaultInjector:
             await node.down.wait()
             await asyncio.sleep(max(0.001, random() * self._parameters.restart_s))
             if node.failure is not None or node.disk.pretends:
-                # After a disk failure the whole machine restarts: after a failed fsync the page
-                # cache has data that is not on disk.
+                # A disk failure reboots the whole machine, because after a failed fsync the page
+                # cache contains data that is not on disk.
                 node.disk.heal()
                 node.before_power_loss()
                 node.disk.crash(power=True)
@@ -92,7 +98,7 @@ class FaultInjector:
             self._findings.tell(f"{node.machine.name} starts")
             node.start()
 
-    # -- which node -------------------------------------------------------------------------------
+    # -- choosing the node ------------------------------------------------------------------------
 
     def _victim(self, fault: Fault, random: Callable[[], float]) -> BrokerNode:
         image, nodes = self._metadata.image, list(self._nodes)
@@ -114,7 +120,7 @@ class FaultInjector:
             found = nodes[int(random() * len(nodes))]
         return self._nodes[found]
 
-    # -- which fault ------------------------------------------------------------------------------
+    # -- injecting the fault ----------------------------------------------------------------------
 
     async def _inject(self, fault: Fault) -> None:
         random = Random(f"{self._loop.seed}/fault {fault.number}").random
@@ -189,7 +195,7 @@ class FaultInjector:
         return [(machine, client) if random() < 0.5 else (client, machine)]
 
     def _around(self, machine: str) -> list[Pair]:
-        """Links to all other nodes; clients still reach it."""
+        """Return the links from `machine` to all other nodes. Links to clients are not included."""
         return [(machine, other) for other in self._others(machine)]
 
     def _split(self, random: Callable[[], float]) -> list[Pair]:
@@ -245,7 +251,7 @@ class FaultInjector:
         node.disk.capacity = _MANY_BYTES
 
     async def _while_refusing(self, for_s: float) -> None:
-        """Whatever coordinators write is too large for their topics."""
+        """Make the internal topics reject every coordinator write as too large for `for_s` seconds."""
         rules = {
             id(partition.rules): partition.rules
             for node in self._nodes.values()
@@ -260,7 +266,10 @@ class FaultInjector:
             each.max_message_bytes = usual[key]
 
     async def _while_slow_disk(self, node: BrokerNode, for_s: float) -> None:
-        """Overlapping faults do not add up: one fsync would take longer than the scenario."""
+        """Slow down the node's fsync calls for `for_s` seconds.
+
+        Overlapping faults do not multiply, because one fsync could then outlast the scenario.
+        """
         slow = self._slow_disks
         slow[node] += 1
         if slow[node] == 1:

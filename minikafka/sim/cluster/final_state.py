@@ -1,4 +1,4 @@
-"""The content of the cluster after the last fault, read by a new client."""
+"""Reads the final content of the cluster with a new client, after the last fault."""
 
 import asyncio
 from typing import Final
@@ -14,13 +14,13 @@ _RETRY_DELAY_S: Final = 0.3
 
 
 async def read_all(bootstrap: str, topic: str) -> dict[Place, bytes]:
-    """The values of a topic."""
+    """Return the values of all records in a topic, keyed by position."""
     found = await read_to_the_ends(bootstrap, topic, API_TIMEOUT_MS)
     return {Place(topic, *at): value for at, value in found.items()}
 
 
 async def offsets_of(bootstrap: str, group: str) -> dict[TopicPartition, int]:
-    """The committed offsets of a group; retries until it succeeds."""
+    """Return the committed offsets of a group, retrying until the request succeeds."""
     while True:
         try:
             async with Admin(bootstrap, api_timeout_ms=API_TIMEOUT_MS) as admin:

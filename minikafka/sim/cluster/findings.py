@@ -1,7 +1,7 @@
-"""What the checkers find: violated guarantees, and which situations have occurred.
+"""The results of the checkers: the violated guarantees and the situations that occurred.
 
-Without a violation a run proves something only if difficult situations have occurred. `BRANCHES`
-are those that must occur in a larger number of seeds.
+A run without violations is meaningful only if difficult situations occurred in it. `BRANCHES` lists
+the situations that a large number of seeds must reach.
 """
 
 from collections.abc import Callable, Sequence
@@ -56,7 +56,10 @@ _TOLD_MAX: Final = 200
 
 
 class Findings:
-    """The findings of one seed. `story` has (seconds, sentence) for every notable event."""
+    """The violations and branch counts of one seed.
+
+    `story` is the timeline of the run. It has a (seconds, description) pair for each notable event.
+    """
 
     def __init__(
         self, note: Callable[..., None], now: Callable[[], float], branches: Sequence[str]
@@ -70,7 +73,7 @@ class Findings:
         self._note = note
 
     def violate(self, checker: str, sentence: str) -> None:
-        """Report a violated guarantee; only the first ones are kept."""
+        """Report a violated guarantee. Only the first 200 violations are kept."""
         self._note("violation", checker, sentence)
         self.tell(f"VIOLATION {checker}: {sentence}")
         if len(self.violations) < _TOLD_MAX:
@@ -78,16 +81,16 @@ class Findings:
         self.on_violation()
 
     def require(self, holds: bool, checker: str, sentence: str) -> None:
-        """`violate` unless it holds."""
+        """Report a violation unless `holds` is true."""
         if not holds:
             self.violate(checker, sentence)
 
     def tell(self, sentence: str) -> None:
-        """Add a sentence to the story."""
+        """Add an event to the timeline that `--story` prints."""
         self.story.append((self._now(), sentence))
 
     def reach(self, branch: str) -> None:
-        """Count an occurrence of one of the branches."""
+        """Count an occurrence of the situation named `branch`."""
         assert branch in self._branches, branch
         self._note("reached", branch)
         self.reached[branch] = self.reached.get(branch, 0) + 1

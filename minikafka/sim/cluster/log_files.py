@@ -1,4 +1,4 @@
-"""Reads logs on a simulated disk, independently of the code that writes them."""
+"""Reads logs on a simulated disk without using the broker's log classes."""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -13,14 +13,14 @@ _SUFFIX = ".log"
 
 
 class Batch(NamedTuple):
-    """A batch and its header."""
+    """The parsed header and the bytes of a record batch."""
 
     header: BatchHeader
     data: bytes
 
 
 class LogReader:
-    """Reads one log of one process from batch to batch; `next_offset` is that of the next."""
+    """Reads one log batch by batch. `next_offset` is the offset at which reading continues."""
 
     def __init__(self, disk: SimDisk, directory: str) -> None:
         self._disk = disk
@@ -30,13 +30,14 @@ class LogReader:
         self._position = 0
 
     def rewind(self, offset: int) -> None:
-        """Go back to `offset`, where the log was truncated."""
+        """Continue reading at `offset`, for example after the log was truncated there."""
         self.next_offset = offset
         self._base, self._position = -1, 0
 
     def below(self, offset: int) -> Iterator[Batch]:
-        """The next batches that end at or below `offset`. If the log starts behind `next_offset`,
-        it is read from there.
+        """Yield the unread batches that end at or below `offset`.
+
+        If the log starts above `next_offset`, reading continues at the log start.
         """
         while self.next_offset < offset:
             batch = self._next(offset)
@@ -60,7 +61,7 @@ class LogReader:
         return None
 
     def _segments(self) -> Iterator[tuple[int, FileNode]]:
-        """The segment being read; only if that is exhausted, all that may have the next offset."""
+        """Yield the current segment, and then every segment that may contain the next offset."""
         current = self._disk.names.find(_segment_path(self._directory, self._base))
         if isinstance(current, FileNode):
             yield self._base, current
@@ -70,7 +71,7 @@ class LogReader:
 
 
 def segments(disk: SimDisk, directory: str) -> list[tuple[int, FileNode]]:
-    """(first offset, file) of the segments in a directory, in their order."""
+    """Return (base offset, file) for each segment in a directory, ordered by offset."""
     node = disk.names.find(directory)
     if not isinstance(node, DirectoryNode):
         return []
@@ -81,7 +82,7 @@ def segments(disk: SimDisk, directory: str) -> list[tuple[int, FileNode]]:
 
 
 def holds(disk: SimDisk, directory: str, batch: Batch, *, surely: bool) -> bool:
-    """Whether a log has a batch; with `surely` it must survive any loss of power now."""
+    """Return whether a log contains `batch`. With `surely`, the batch must also be durable."""
     for base, node in reversed(segments(disk, directory)):
         if base <= batch.header.base_offset:
             data = disk.surely(_segment_path(directory, base)) if surely else node.data
@@ -90,7 +91,7 @@ def holds(disk: SimDisk, directory: str, batch: Batch, *, surely: bool) -> bool:
 
 
 def log_end(disk: SimDisk, directory: str) -> int:
-    """The offset after the last batch of a log."""
+    """Return the offset that follows the last batch of a log."""
     end = 0
     for base, node in segments(disk, directory)[-1:]:
         end = max([base, *(batch.header.next_offset for batch in _batches(node, 0))])
@@ -98,7 +99,7 @@ def log_end(disk: SimDisk, directory: str) -> int:
 
 
 def sure_end(disk: SimDisk, directory: str) -> int:
-    """The offset up to which every batch survives any loss of power now."""
+    """Return the offset below which every batch would survive a power loss right now."""
     end = 0
     for base, node in segments(disk, directory):
         sure = disk.surely(_segment_path(directory, base))
@@ -113,13 +114,15 @@ def sure_end(disk: SimDisk, directory: str) -> int:
 
 
 def surely_has_identity(disk: SimDisk, directory: str) -> bool:
-    """Whether partition.metadata survives any loss of power now: a log without a topic id is not
-    used after a restart."""
+    """Return whether the file partition.metadata would survive a power loss right now.
+
+    After a restart, the broker does not use a log that has lost its topic id.
+    """
     return bool(disk.surely(f"{directory}/{PARTITION_METADATA}"))
 
 
 def _batches(node: FileNode, position: int) -> Iterator[Batch]:
-    """Up to the first torn batch, as in recovery."""
+    """Yield the batches from `position` up to the first torn batch, as log recovery does."""
     data = node.data
     view = bytes(data[position:])
     try:

@@ -1,10 +1,12 @@
-"""The workload `disks`: voters lose their disks, or empty ones are added to a static quorum.
+"""The `disks` workload, in which voters lose their disks or empty voters join a static quorum.
 
-A cluster makes topics and stops. Then some voters are emptied, or get an old copy of their
-directory. If they are a majority they start alone and make a history of their own, with epochs and
-offsets below, equal to or above the old ones. The other checkers presume a single history, so this
-workload has its own: no node gives up a topic, somebody stops and says why, the way that it names
-works, and nobody stops if a majority has kept its disks.
+A cluster creates topics and stops. Then some voters get an empty directory or an old backup. If
+these voters are a majority, they start alone and write a second metadata history, whose epochs and
+offsets may be below, equal to or above the old ones.
+
+The other checkers assume a single history, so this workload has separate checks: no node gives up a
+topic, the nodes of one side stop and report why, the documented recovery procedure works, and no
+node stops if a majority has kept its disks.
 """
 
 import asyncio
@@ -45,7 +47,7 @@ _SHORT_LOG: Final = {
 
 
 class LostDisksScenario:
-    """One mishap, which strikes the nodes in `_victims`."""
+    """A scenario in which one kind of disk loss affects the nodes in `_victims`."""
 
     def __init__(self, cluster: SimCluster, mishap: str, random: Random) -> None:
         self._cluster, self._nodes, self._findings = cluster, cluster.nodes, cluster.findings
@@ -80,13 +82,14 @@ class LostDisksScenario:
             await self._take_the_way_out()
         await self._until_known(self._nodes)
 
-    # -- the mishap -------------------------------------------------------------------------------
+    # -- the disk loss ----------------------------------------------------------------------------
 
     async def _meet_another_history(self) -> None:
         keeps_observers = self._mishap == REPLACED and self._random() < 0.5
         await self._stop(self._voters if keeps_observers else self._nodes)
         for node in (self._nodes[node_id] for node_id in self._survivors):
-            if node.down.is_set() and self._random() < 0.3:  # as Apache Kafka leaves a directory
+            # Apache Kafka does not write the committed offset file, so some nodes start without it.
+            if node.down.is_set() and self._random() < 0.3:
                 files = node.copy_files()
                 files.pop(f"{DIRECTORY}/{COMMITTED_FILE}", None)
                 node.replace_files(files)
@@ -107,7 +110,10 @@ class LostDisksScenario:
             await self._stop(self._survivors)
 
     def _require_conflict(self) -> None:
-        """The old nodes stop; or one of them is elected, and the new ones do."""
+        """Require that all nodes of one history have stopped and reported the conflict.
+
+        Usually the old nodes stop. If an old node wins the election, the new nodes stop instead.
+        """
         stopped = {
             node_id: str(node.failure)
             for node_id, node in self._nodes.items()
@@ -125,11 +131,11 @@ class LostDisksScenario:
                     self._findings.reach(branch)
 
     async def _take_the_way_out(self) -> None:
-        """As docs/durability.md says."""
+        """Recover the cluster with the procedure in docs/durability.md."""
         await self._stop(self._nodes)
         self._replace_disks()
         missing = self._majority - (len(self._voters) - len(self._victims))
-        if self._victims == self._voters:  # only brokers have the metadata
+        if self._victims == self._voters:  # Only the brokers still have the metadata.
             controller, broker = self._nodes[self._victims[0]], self._nodes[self._survivors[0]]
             log = {path: data for path, data in broker.copy_files().items() if DIRECTORY in path}
             controller.replace_files(controller.copy_files() | log)
@@ -137,7 +143,10 @@ class LostDisksScenario:
         await self._start(self._victims[missing:])
 
     def _replace_disks(self) -> None:
-        """Dynamic voters are formatted with the directory ids that the others know them by."""
+        """Give each affected voter a freshly formatted directory.
+
+        Dynamic voters keep the directory ids under which the other voters know them.
+        """
         meta_path = f"{LOG_DIR}/{META_PROPERTIES}"
         for node_id, files in self._formatted.items():
             if not self._cluster.parameters.dynamic_voters:
@@ -152,10 +161,13 @@ class LostDisksScenario:
             for node_id in (*self._survivors, *voters):
                 self._nodes[node_id].configure({"controller.quorum.voters": listed})
 
-    # -- the cluster's life -----------------------------------------------------------------------
+    # -- starting and stopping nodes --------------------------------------------------------------
 
     async def _make_history(self, members: Sequence[int], prefix: str) -> set[str]:
-        """Up to three epochs, then up to eight topics if there is a broker; their names."""
+        """Run the members for up to three epochs, and return the names of up to eight new topics.
+
+        The topics are created only if the members include a broker.
+        """
         for _ in range(int(3 * self._random() ** 2)):
             await self._stop(members)
             await self._start(members)
@@ -187,7 +199,7 @@ class LostDisksScenario:
         await self._cluster.until(SETTLES_S, who_waits)
 
     async def _stop(self, node_ids: Collection[int]) -> None:
-        """Each in its own way: cleanly, by a kill, by a loss of power."""
+        """Stop each node by a randomly chosen method: graceful shutdown, kill or power loss."""
         nodes = [self._nodes[node_id] for node_id in node_ids]
         for node in nodes:
             if node.is_serving and self._random() < 0.3:
@@ -205,7 +217,7 @@ class LostDisksScenario:
         await self._cluster.until(SETTLES_S, who_differs)
 
     def _known_topics(self, node_id: int) -> set[str] | None:
-        """None unless the node serves what it has from a leader."""
+        """Return the node's topics, or None unless it is serving and has caught up with a leader."""
         node = self._nodes[node_id]
         quorum = quorum_of(node.broker) if node.broker is not None and node.is_serving else None
         return set(quorum.image.topics) if quorum is not None and quorum.has_caught_up() else None
@@ -226,7 +238,10 @@ def run_lost_disks(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """One of `faults` strikes, so there is nothing to `keep`. The arguments are `run_cluster`'s."""
+    """Run one seed of the `disks` workload, with the same arguments as `run_cluster`.
+
+    Exactly one of `faults` is injected, so `keep` is ignored.
+    """
     with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         random = loop.stream("climate").random

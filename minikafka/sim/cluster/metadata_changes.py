@@ -1,4 +1,4 @@
-"""Checks every change of the committed metadata: who is elected leader, who joins an ISR."""
+"""Checks the leader elections and ISR changes in the committed metadata."""
 
 from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta
@@ -12,7 +12,7 @@ _FROM_THE_ISR = "leaders come from the ISR"
 
 
 class MetadataChangeChecker:
-    """Compares partitions and brokers before and after each committed batch."""
+    """Compares the state of partitions and brokers before and after each committed metadata batch."""
 
     def __init__(
         self,
@@ -82,7 +82,8 @@ class MetadataChangeChecker:
         if ends:
             given_up = set(before.adding_replicas) - set(after.replicas)
             reach("reassignment cancelled" if given_up else "reassignment completed")
-        # The AlterPartition that ends a reassignment sets the ISR, and may move the leader with it.
+        # The AlterPartition request that completes a reassignment sets the ISR, and may change the
+        # leader at the same time.
         reported = ends and before.leader != NO_LEADER and after.leader in after.isr
         if after.leader != NO_LEADER and (after.leader == before.leader or reported):
             self._joined(image, name, set(after.isr) - set(before.isr))
@@ -114,7 +115,7 @@ class MetadataChangeChecker:
         before: PartitionImage,
         after: PartitionImage,
     ) -> None:
-        """The new leader was in neither ISR nor ELR."""
+        """Check the election of a leader that was in neither the ISR nor the ELR."""
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
         last_known = after.leader in before.last_known_elr and not (before.isr or after.elr)
         key = (image.topics[name[0]].topic_id, name[1])

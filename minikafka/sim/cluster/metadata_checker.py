@@ -1,9 +1,11 @@
-"""Checks the metadata log: one leader per epoch, the same committed records everywhere and for
-ever, durable on a majority.
+"""Checks the safety of the metadata log.
 
-When a node moves its high watermark, the records below are read from its disk and compared with
-those of the first node that committed them. They are replayed into an image that the other checkers
-use.
+Each epoch has one leader. Committed records are the same on all nodes, never change, and are
+durable on a majority of the voters.
+
+When a node advances its high watermark, the checker reads the newly committed records from that
+node's disk and compares them with those of the first node that committed them. The checker also
+replays the records into a metadata image that the other checkers use.
 """
 
 import zlib
@@ -39,10 +41,11 @@ class _Known(NamedTuple):
 
 
 class MetadataChecker:
-    """`image` is the committed metadata, `end_offset` where it ends, and `committed_at_start`
-    where it ended when the process of each node began.
+    """Checks the metadata log and maintains an image of the committed metadata.
 
-    The functions in `before` and `after` are called before and after each batch is replayed.
+    `end_offset` is the end of the committed log. `committed_at_start` maps each node to the value
+    of `end_offset` when the node's current process started. The callbacks in `before` and `after`
+    run before and after each batch is replayed into `image`.
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], voters: list[int], findings: Findings) -> None:
@@ -57,17 +60,18 @@ class MetadataChecker:
         self._voters = voters
         self._findings = findings
         self._batches: dict[int, _Known] = {}
-        # By epoch: the largest high watermark of a node that was in it.
+        # This maps each epoch to the largest high watermark that any node had in that epoch.
         self._committed_in: dict[int, int] = {}
         self._readers: dict[int, LogReader] = {}
 
     def leads(self, node_id: int, epoch: int, log_end_offset: int) -> None:
-        """A node has become leader of the quorum, with this log."""
+        """Check that a new quorum leader is unique in its epoch and has all committed records."""
         first = self.leaders.setdefault(epoch, node_id)
         if first != node_id:
             sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
             self._findings.violate("one leader per epoch", sentence)
-        # A node that was paused during its election may become leader after its successors have.
+        # Only earlier epochs count, because a node that was paused during its election may become
+        # leader after its successors.
         end = max((end for of, end in self._committed_in.items() if of < epoch), default=0)
         sentence = f"node {node_id} has {log_end_offset}, committed before epoch {epoch} are {end}"
         self._findings.require(
@@ -75,8 +79,10 @@ class MetadataChecker:
         )
 
     def leader_committed(self, epoch: int, end_offset: int) -> None:
-        """The leader of `epoch` has moved its high watermark. Its last record must be of that
-        epoch: older ones may still be overwritten, however many nodes have them (Raft §5.4.2).
+        """Require that the last batch that a leader commits belongs to the leader's epoch.
+
+        Batches of earlier epochs can still be overwritten, no matter how many nodes have them (Raft
+        §5.4.2).
         """
         last = next(
             (k for k in reversed(self._batches.values()) if k.next_offset == end_offset), None
@@ -86,12 +92,14 @@ class MetadataChecker:
             self._findings.violate("a leader commits with an entry of its own", sentence)
 
     def began(self, node_id: int) -> None:
-        """A process has started: read its log from the beginning."""
+        """Start reading a node's log from the beginning, because a new process has started there."""
         self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)
 
     def committed(self, node_id: int, end_offset: int, epoch: int) -> None:
-        """A node in `epoch` has moved its high watermark to `end_offset`."""
+        """Check the batches that a node has committed by advancing its high watermark to
+        `end_offset`.
+        """
         self._committed_in[epoch] = max(self._committed_in.get(epoch, 0), end_offset)
         reader = self._readers[node_id]
         for batch in reader.below(end_offset):
@@ -110,7 +118,7 @@ class MetadataChecker:
                 self._findings.violate("committed metadata never diverges", sentence)
 
     def broker_epoch(self, broker_id: int) -> int:
-        """The epoch of the broker's registration, -1 without one."""
+        """Return the epoch of the broker's registration, or -1 if it is not registered."""
         broker = self.image.brokers.get(broker_id)
         return -1 if broker is None else broker.epoch
 

@@ -1,7 +1,9 @@
-"""What a seed decides about a simulated cluster: settings, latencies, clocks, faults, workload.
+"""The parameters that a seed chooses for a cluster: settings, latencies, clocks, faults and
+workload.
 
-Some seeds have equal latencies and clocks, because some races need equal speeds. Each setting has
-its usual value in most seeds and an extreme one in the others: a bug may need a single extreme one.
+Some seeds use equal latencies and clock rates, because some races need equal speeds. Each setting
+has its usual value in most seeds and an extreme value in the others, because a bug may need exactly
+one extreme setting.
 """
 
 from collections.abc import Callable, Sequence
@@ -32,7 +34,9 @@ FAULTS: Final = (
     "refused writes",
 )
 _DRAWN_APART: Final = "refused writes"
-"""Not among the `faults` of a seed, so that seeds keep their meaning; see `refusals`."""
+"""This fault is drawn separately (see `refusals`), so that it does not change a seed's other
+faults.
+"""
 _CALM_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
 _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
@@ -42,7 +46,7 @@ Random = Callable[[], float]
 
 
 class TopicPlan(NamedTuple):
-    """A topic of the workload. `durable` is flush.messages=1."""
+    """A topic of the workload. `durable` means that the topic has flush.messages=1."""
 
     name: str
     partitions: int
@@ -53,10 +57,10 @@ class TopicPlan(NamedTuple):
     index_entries: int
 
     def configs(self) -> dict[str, str]:
-        """As CreateTopics takes them."""
+        """Return the topic configs for a CreateTopics request."""
         configs = {
             "min.insync.replicas": str(self.min_isr),
-            # segment.bytes is at least a mebibyte; a full index rolls a segment earlier.
+            # segment.bytes cannot be below 1 MiB, so a small index is used to roll segments early.
             "segment.index.bytes": str(8 * self.index_entries),
             "index.interval.bytes": "512",
             "unclean.leader.election.enable": str(self.unclean).lower(),
@@ -67,11 +71,16 @@ class TopicPlan(NamedTuple):
 
 
 class ClusterParameters(NamedTuple):
-    """Durations in seconds. `rates` are the speeds of the nodes' clocks. `destructive_admins` also
-    delete records and cancel reassignments. A coordinator loads `load_bytes` of its log at a time.
-    With `racks` consumers fetch from followers. `refusals` times coordinators' writes are refused.
-    With `busy_at_s` producers keep their pace only around these moments, and write little
-    otherwise. `users` log in at a listener of their own.
+    """The parameters of one simulated cluster. Durations are in seconds.
+
+    Attributes:
+        rates: The speeds of the nodes' clocks.
+        load_bytes: How much of its log a coordinator loads at a time.
+        racks: Whether consumers may fetch from followers.
+        refusals: The number of faults during which coordinator writes are rejected.
+        users: The users that can authenticate on an additional SASL listener.
+        destructive_admins: Whether admin clients also delete records and cancel reassignments.
+        busy_at_s: If set, producers write at full speed only around these times.
     """
 
     topology: str
@@ -89,7 +98,7 @@ class ClusterParameters(NamedTuple):
     racks: bool = False
     refusals: int = 0
     users: tuple[str, ...] = ()
-    # The workload of `scenario`.
+    # The remaining fields describe the `records` workload.
     topics: tuple[TopicPlan, ...] = ()
     writers: int = 0
     acks_one_writers: int = 0
@@ -105,7 +114,7 @@ class ClusterParameters(NamedTuple):
 def random_parameters(
     random: Random, topology: str | None, faults: Sequence[str] = FAULTS
 ) -> ClusterParameters:
-    """The parameters of a seed; it uses some of `faults`."""
+    """Draw the parameters of a seed, including a random subset of `faults`."""
     calm = random() < _CALM_SHARE
     usual = tuple(fault for fault in faults if fault != _DRAWN_APART)
     chosen = tuple(fault for fault in usual if random() < 0.4)
@@ -141,7 +150,7 @@ def random_parameters(
 
 
 def between(random: Random, low: float, high: float) -> float:
-    """Log-uniform: as likely between 1 and 10 as between 10 and 100."""
+    """Draw a log-uniform number, so that the range 1 to 10 is as likely as 10 to 100."""
     return float(low * (high / low) ** random())
 
 
@@ -161,7 +170,7 @@ def _topics(random: Random, replicas: int) -> tuple[TopicPlan, ...]:
 
 
 def _settings(random: Random, replicas: int) -> dict[str, str]:
-    """Broker settings of all nodes."""
+    """Draw the broker settings that all nodes share."""
 
     def drawn(low: float, high: float, usual: int) -> int:
         value = int(between(random, low, high))

@@ -1,9 +1,12 @@
-"""Checks partitions: committed records are the same on all replicas for ever, and the ISR has them.
+"""Checks that committed records are identical on all replicas, never change, and are on the whole
+ISR.
 
-When a node moves its high watermark, the batches below are read from its disk. The first node to
-commit a batch defines its content, and at that moment every member of the ISR must have it.
-`unclean_shutdowns` says which committed records Kafka may lose, at the moment when that becomes
-possible and never in hindsight.
+When a node advances its high watermark, the checker reads the newly committed batches from that
+node's disk. The first node to commit a batch defines its content, and at that moment every ISR
+member must have the batch.
+
+`unclean_shutdowns` reports which committed records Kafka may lose. It does so at the moment when
+the loss becomes possible, never in hindsight.
 """
 
 from collections.abc import Callable
@@ -24,7 +27,9 @@ _AGREE: Final = "replicas agree below the high watermark"
 
 
 class _Known(NamedTuple):
-    """A committed batch; `at_risk` means that Kafka may lose it."""
+    """A committed batch. `at_risk` means that Kafka may lose the batch without breaking a
+    guarantee.
+    """
 
     next_offset: int
     epoch: int
@@ -34,9 +39,15 @@ class _Known(NamedTuple):
 
 
 class CommittedLog:
-    """The committed records of one partition: `batches` by base offset, `values` by offset, and the
-    largest high watermark of any node by leader epoch. `risk_epoch` is the last leader epoch in
-    which records may have been lost, -1 if none. Below `deleted_end` a leader has deleted all."""
+    """The committed records of one partition.
+
+    Attributes:
+        batches: The committed batches by base offset.
+        values: The record values by offset.
+        high_watermarks: The largest high watermark of any node in each leader epoch.
+        risk_epoch: The last leader epoch in which records may have been lost, or -1.
+        deleted_end: The offset below which a leader has deleted all records.
+    """
 
     __slots__ = ("batches", "deleted_end", "end_offset", "high_watermarks", "risk_epoch", "values")
 
@@ -50,12 +61,14 @@ class CommittedLog:
 
     @property
     def was_at_risk(self) -> bool:
-        """Whether any records may have been lost so far."""
+        """Whether the partition may have lost committed records at any time so far."""
         return self.risk_epoch >= 0
 
     def may_have_come_back(self, offset: int) -> bool:
-        """Whether the record may have been truncated after a loss of power and restored by the next
-        one: a truncation is not flushed."""
+        """Return whether a second power loss may have restored the record after its truncation.
+
+        This can happen because a truncation is not flushed.
+        """
         for base, known in self.batches.items():
             if base <= offset < known.next_offset:
                 return known.epoch <= self.risk_epoch
@@ -63,11 +76,11 @@ class CommittedLog:
 
     @property
     def safe_end(self) -> int:
-        """The offset up to which no record may be lost."""
+        """The offset below which no record may be lost."""
         return max((k.next_offset for k in self.batches.values() if not k.at_risk), default=0)
 
     def put(self, batch: Batch, values: tuple[tuple[int, bytes], ...]) -> None:
-        """Append a batch; `values` are (offset, value) of its records."""
+        """Add a committed batch. `values` has an (offset, value) pair for each of its records."""
         header = batch.header
         known = _Known(
             header.next_offset, header.partition_leader_epoch, header.crc, values, at_risk=False
@@ -77,10 +90,12 @@ class CommittedLog:
         self.end_offset = max(self.end_offset, known.next_offset)
 
     def at_risk(self, offset: int, leader_epoch: int) -> list[tuple[int, bytes]]:
-        """Mark all records from `offset` on as at risk; (offset, value) of those that were not."""
+        """Mark the records from `offset` on as at risk, and return the newly marked (offset, value)
+        pairs.
+        """
         lost: list[tuple[int, bytes]] = []
         self.risk_epoch = max(self.risk_epoch, leader_epoch)
-        self.deleted_end = min(self.deleted_end, offset)  # a leader may overwrite from there
+        self.deleted_end = min(self.deleted_end, offset)  # A leader may overwrite these offsets.
         for base, known in self.batches.items():
             if known.next_offset > offset and not known.at_risk:
                 self.batches[base] = known._replace(at_risk=True)
@@ -88,7 +103,10 @@ class CommittedLog:
         return lost
 
     def forget(self, base_offset: int, next_offset: int) -> bool:
-        """Remove batches that were overwritten; False if one of them was not at risk."""
+        """Remove the batches in an overwritten offset range.
+
+        Return False, and remove nothing, if any of these batches is not at risk.
+        """
         ending = [
             base
             for base, known in self.batches.items()
@@ -104,10 +122,13 @@ class CommittedLog:
 
 
 class PartitionChecker:
-    """`lost` has the records that Kafka may have lost, with their offsets: a producer may have sent
-    the same value again, and at its new offset it must not be lost.
+    """Tracks the committed records of all partitions and checks each replica against them.
 
-    The functions in `on_commit` get the partition's name and each batch when it is first committed.
+    `lost` contains the records that Kafka may have lost. Each entry includes the offset, because a
+    producer may have sent the same value again and the new copy must not be lost.
+
+    The callbacks in `on_commit` receive the partition name and the batch when a batch is first
+    committed.
     """
 
     def __init__(
@@ -128,7 +149,7 @@ class PartitionChecker:
         self._readers: dict[tuple[int, TopicIdPartition], LogReader] = {}
 
     def log(self, key: TopicIdPartition) -> CommittedLog:
-        """The committed records of a partition."""
+        """Return the committed records of a partition."""
         return self.logs.get(key) or self.logs.setdefault(key, CommittedLog())
 
     def _files(self, node_id: int, name: str) -> tuple[SimDisk, str]:
@@ -136,27 +157,27 @@ class PartitionChecker:
         return node.disk, node.partition_dir(name)
 
     def leads(self, node_id: int, key: TopicIdPartition, name: str, epoch: int) -> None:
-        """A node has become leader of a partition."""
+        """Check that a node which has become partition leader is the only leader in its epoch."""
         first = self.leaders.setdefault((key, epoch), node_id)
         if first != node_id:
             sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of {name}"
             self._findings.violate("one leader per epoch", sentence)
         reader = self._readers.get((node_id, key))
         if reader is not None:
-            reader.rewind(0)  # now check all of its log below the high watermark
+            reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
     def began(self, node_id: int) -> None:
-        """A process has started: read its logs from the beginning."""
+        """Start reading a node's logs from the beginning, because a new process has started there."""
         for node_and_key in [found for found in self._readers if found[0] == node_id]:
             del self._readers[node_and_key]
 
     def deleted(self, key: TopicIdPartition, log_start_offset: int) -> None:
-        """A leader has deleted the records below `log_start_offset`."""
+        """Record that a leader has deleted the records below `log_start_offset`."""
         log = self.log(key)
         log.deleted_end = max(log.deleted_end, log_start_offset)
 
     def cut(self, node_id: int, key: TopicIdPartition, log_end_offset: int) -> None:
-        """A node has truncated its log."""
+        """Record that a node has truncated its log to `log_end_offset`."""
         reader = self._readers.get((node_id, key))
         if reader is not None and reader.next_offset > log_end_offset:
             reader.rewind(log_end_offset)
@@ -164,7 +185,7 @@ class PartitionChecker:
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
     ) -> None:
-        """A node has moved its high watermark in leader epoch `epoch`."""
+        """Check the batches that a node has committed by advancing its high watermark in `epoch`."""
         known = self.log(key).high_watermarks
         known[epoch] = max(known.get(epoch, 0), high_watermark)
         reader = self._readers.get((node_id, key))
@@ -182,8 +203,8 @@ class PartitionChecker:
         if known is not None and known[:3] == _identity(header):
             return
         if header.next_offset <= log.deleted_end:
-            # Below the leader's log start the leader has no epochs to compare, so a follower may
-            # keep diverging batches, as in Kafka. Nobody can read them.
+            # The leader has no epochs to compare below its log start offset, so a follower may keep
+            # diverging batches there, as in Kafka. No client can read those batches.
             return
         if (
             known is not None
@@ -191,12 +212,13 @@ class PartitionChecker:
             and header.partition_leader_epoch < known.epoch
             and self._unclean_shutdowns.has_ever_lost_power(node_id)
         ):
-            # The producer has sent the batch again to the next leader, at the same offset; then a
-            # loss of power has undone the truncation of the first one. They differ in leader epoch
-            # only, which the CRC does not cover.
+            # The producer sent the batch again to the next leader, which stored it at the same
+            # offset. Then a power loss undid the truncation of the first copy. The two copies
+            # differ only in the leader epoch, which the CRC does not cover.
             return
         if name.startswith("__") and header.base_offset < log.end_offset:
-            return  # compacted: checked by the responses of the coordinators
+            # Internal topics are compacted, so the coordinators' responses are checked instead.
+            return
         values = tuple(
             (record.offset, record.value or b"")
             for record in ([] if header.is_control else decode_records(batch.data))
@@ -207,7 +229,9 @@ class PartitionChecker:
             if epoch < max(log.high_watermarks) and self.lost.issuperset(
                 (key, *record) for record in values
             ):
-                return  # a paused follower: it learned this high watermark before the loss
+                # This is a paused follower that learned its high watermark before the records were
+                # lost.
+                return
             sentence = (
                 f"node {node_id} has committed another batch at {name} offset "
                 f"{header.base_offset} (epoch {header.partition_leader_epoch}, "
@@ -221,7 +245,7 @@ class PartitionChecker:
             notify(name, batch)
         image = partition_image(self._metadata.image, key)
         if image is not None and image.leader_epoch > epoch and log.was_at_risk:
-            # Committed by a leader that an unclean election has replaced without its knowledge.
+            # The committing leader does not know yet that an unclean election has replaced it.
             lost = log.at_risk(header.base_offset, image.leader_epoch)
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
@@ -235,7 +259,7 @@ class PartitionChecker:
         durable = configs.get("flush.messages") == "1"
         for member in image.isr:
             if not durable and self._unclean_shutdowns.has_died(member):
-                continue  # it leaves the ISR before it is back
+                continue  # The broker will leave the ISR before it serves again.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
                 not durable or surely_has_identity(disk, directory)
@@ -251,11 +275,13 @@ class PartitionChecker:
             self._require_company(name, batch, image)
 
     def _require_company(self, name: str, batch: Batch, image: PartitionImage) -> None:
-        """The ISR is below min.insync.replicas. What is committed now must have been replicated
-        before, so a second replica has it, unless that one has lost power.
+        """Require that a batch committed while the ISR is below min.insync.replicas has two copies.
 
-        With min.insync.replicas=1 the last member may commit alone; it may be fenced a moment
-        later, so that the ISR is empty here.
+        Such a batch must have been replicated before the ISR shrank, so a second replica has it
+        unless that replica has lost power.
+
+        The check does not apply with min.insync.replicas=1. There the last ISR member may commit
+        alone and be fenced a moment later, which leaves the ISR empty.
         """
         holders = [
             broker
@@ -269,7 +295,7 @@ class PartitionChecker:
         )
 
     def joined(self, key: TopicIdPartition, name: str, member: int) -> None:
-        """A replica has joined the ISR."""
+        """Require that a replica which has joined the ISR has all committed records."""
         if self._unclean_shutdowns.has_died(member):
             return
         safe_end, end = (
@@ -280,8 +306,10 @@ class PartitionChecker:
         self._findings.require(end >= safe_end, "the ISR holds what is committed", sentence)
 
     def taken_over(self, key: TopicIdPartition, name: str, leader: int) -> None:
-        """An unclean election: all records from the first difference between the new leader's log
-        and the committed one may be lost."""
+        """Handle an unclean election by marking the records that the new leader may lose.
+
+        These are all records from the first difference between its log and the committed log.
+        """
         known, end = self.log(key).batches, 0
         for header, _ in LogReader(*self._files(leader, name)).below(_ALL):
             same = known.get(header.base_offset)
@@ -291,7 +319,7 @@ class PartitionChecker:
         self.put_at_risk(key, end)
 
     def put_at_risk(self, key: TopicIdPartition, offset: int) -> None:
-        """Kafka may lose the partition's records from `offset` on."""
+        """Record that Kafka may lose the partition's records from `offset` on."""
         image = partition_image(self._metadata.image, key)
         lost = self.log(key).at_risk(offset, 0 if image is None else image.leader_epoch)
         if lost:
@@ -300,7 +328,7 @@ class PartitionChecker:
 
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:
-    """The first three fields of the batch's `_Known`."""
+    """Return the next offset, leader epoch and CRC, which are the first three fields of `_Known`."""
     return header.next_offset, header.partition_leader_epoch, header.crc
 
 

@@ -1,8 +1,9 @@
-"""One seed: a cluster of whole brokers, its clients, its faults, and the checks at the end.
+"""The `records` workload, which runs producers, consumers and admin clients on a cluster with
+faults.
 
-`metadata_checker`, `partition_checker`, `metadata_changes` and `client_history` check while it
-runs. After the last fault everything must work again within a time limit; then the content of the
-logs is compared with all responses that clients have had.
+`metadata_checker`, `partition_checker`, `metadata_changes` and `client_history` check the
+guarantees during the run. After the last fault, the cluster must recover within a time limit. The
+content of the logs is then compared with all responses that the clients received.
 """
 
 import asyncio
@@ -32,7 +33,7 @@ _STAGGER_S: Final = 0.3
 
 
 class ClusterScenario:
-    """The SDK's producers, consumers and administrators on a cluster."""
+    """Runs the SDK's producers, consumers and admin clients on a simulated cluster."""
 
     def __init__(self, cluster: SimCluster, *, is_single_broker: bool = False) -> None:
         self._cluster = cluster
@@ -44,7 +45,7 @@ class ClusterScenario:
         )
 
     async def run(self, schedule: list[Fault]) -> None:
-        """From the first start to the final checks."""
+        """Start the cluster and the clients, inject the faults, and run the final checks."""
         cluster, loop = self._cluster, self._cluster.loop
         applications = self._applications()
         cluster.connect([app.name for app in applications])
@@ -118,9 +119,18 @@ def run_cluster(
     until_violated: bool = False,
     light: bool = False,
 ) -> ClusterOutcome:
-    """Run one cluster to its end; with `until_violated` to the first violation. `keep` has the
-    numbers of the faults that are injected, None for all. With `light` producers write little
-    between the faults."""
+    """Run one seed of the `records` workload and return its outcome.
+
+    Args:
+        topology: A key of `TOPOLOGIES`, or None to let the seed choose. "1" also enables the checks
+            and faults in `single_broker`.
+        faults: The kinds of faults that the seed chooses from, by default the topology's usual
+            kinds.
+        durability: Whether topics flush every record. It applies only to the topology "1".
+        keep: The numbers of the scheduled faults to inject, or None for all.
+        until_violated: Whether to stop at the first violation.
+        light: Whether producers write less between the faults.
+    """
     is_single_broker = topology == single_broker.TOPOLOGY
     if faults is None:
         faults = single_broker.FAULTS if is_single_broker else FAULTS
@@ -141,7 +151,7 @@ def run_cluster(
 
 
 def _lightened(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
-    """Less traffic between the faults: fewer records, and fewer empty fetches of followers."""
+    """Return parameters that cause fewer records and fewer empty follower fetches between faults."""
     settings, wait = dict(parameters.settings), "replica.fetch.wait.max.ms"
     wait_ms, lag_ms = int(settings[wait]), int(settings["replica.lag.time.max.ms"])
     settings[wait] = str(max(wait_ms, min(5 * wait_ms, 500, lag_ms // 3)))

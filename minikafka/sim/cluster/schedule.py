@@ -1,7 +1,8 @@
-"""The faults of a seed, decided before the simulation starts: when, which, on which node, how long.
+"""The fault schedule of a seed: the kind, time, target and duration of each fault.
 
-So a failing seed can be run again without some of them (`--keep`, `--shrink`). Each fault has a
-random stream of its own, and the others stay the same when one is left out.
+The schedule is drawn before the simulation starts, so that a failing seed can be run again without
+some of its faults (`--keep`, `--shrink`). Each fault has a separate random stream, so leaving one
+out does not change the others.
 """
 
 from collections.abc import Sequence
@@ -13,8 +14,10 @@ TARGETS: Final = ("any", "any", "controller", "leader", "follower", "coordinator
 
 
 class Fault(NamedTuple):
-    """`target` is a role; which node has it is looked up at `at_s`. `draw` in [0, 1) decides
-    details.
+    """A scheduled fault.
+
+    `target` is a role, which is resolved to a node at time `at_s`. `draw` is a random number in [0,
+    1) that decides the details of the fault.
     """
 
     number: int
@@ -31,7 +34,10 @@ class Fault(NamedTuple):
 def draw_schedule(
     random: Random, parameters: ClusterParameters, keep: Sequence[int] | None = None
 ) -> list[Fault]:
-    """Ordered by time; they may overlap. `keep` has the numbers of those wanted, None for all."""
+    """Draw the faults of a seed and return them in order of time. Faults may overlap.
+
+    `keep` lists the numbers of the faults to return, or is None for all.
+    """
     faults = []
     for number in range(parameters.fault_count + parameters.refusals):
         kind = "refused writes"

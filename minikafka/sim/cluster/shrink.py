@@ -4,7 +4,10 @@ from collections.abc import Callable, Sequence
 
 
 def shrink(numbers: Sequence[int], fails: Callable[[list[int]], bool]) -> list[int]:
-    """Remove large parts first, then smaller ones, as long as `fails` without them."""
+    """Return a subset of the fault `numbers` for which `fails` is still true.
+
+    The search tries to remove large groups of faults first, and then smaller groups.
+    """
     kept = list(numbers)
     size = len(kept)
     while size >= 1:

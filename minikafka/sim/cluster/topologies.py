@@ -1,5 +1,6 @@
-"""The nodes of a cluster, their settings, and their formatted directories, as `minikafka storage
-format` leaves them on each machine.
+"""Cluster layouts, and the creation of their nodes.
+
+Each node gets its settings and a directory that is formatted as by `minikafka storage format`.
 """
 
 from collections.abc import Sequence
@@ -24,7 +25,7 @@ _CONTROLLER_IDS_FROM: Final = 11
 
 
 class NodePlan(NamedTuple):
-    """A node, its machine and its roles."""
+    """The id, machine name and roles of a node."""
 
     node_id: int
     machine: str
@@ -33,7 +34,7 @@ class NodePlan(NamedTuple):
 
     @property
     def roles(self) -> str:
-        """As `process.roles`."""
+        """The value of `process.roles` for this node."""
         named = (("broker", self.is_broker), ("controller", self.is_controller))
         return ",".join(role for role, is_held in named if is_held)
 
@@ -60,7 +61,9 @@ TOPOLOGIES: Final[dict[str, tuple[NodePlan, ...]]] = {
     "4": _combined(4),
     "1": _combined(1),
 }
-"""By the value of `--nodes`: `3` combined nodes; `1+3` is one controller and three brokers."""
+"""The layouts that `--nodes` selects. `3` is three combined nodes, and `1+3` is one controller and
+three brokers.
+"""
 
 
 def make_nodes(
@@ -72,9 +75,10 @@ def make_nodes(
     racks: bool = False,
     users: Sequence[str] = (),
 ) -> list[BrokerNode]:
-    """The machines of a cluster, formatted and not yet started.
+    """Create and format the nodes of a cluster without starting them.
 
-    `users` log in at `LOGIN_PORT` of brokers by PLAIN, each with its name as its password.
+    `users` can authenticate with SASL/PLAIN on the brokers' `LOGIN_PORT`. Each user's password is
+    the user name.
     """
     if racks:
         settings = {**settings, "replica.selector.class": RACK_AWARE}
@@ -128,7 +132,7 @@ def make_nodes(
 
 
 def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
-    """PLAIN on a listener, for users whose passwords are their names."""
+    """Return the settings that enable SASL/PLAIN on a listener, with user names as passwords."""
     prefix = f"listener.name.{listener.lower()}"
     passwords = " ".join(f'user_{user}="{user}"' for user in users)
     module = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -139,7 +143,7 @@ def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
 
 
 def rack_of(number: int) -> str:
-    """Three racks."""
+    """Map a number to one of three rack names."""
     return f"rack-{number % 3}"
 
 

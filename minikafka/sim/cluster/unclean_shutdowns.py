@@ -1,10 +1,10 @@
-"""Which brokers had an unclean shutdown, and which committed records Kafka may lose by it.
+"""Tracks unclean shutdowns and works out which committed records Kafka may lose because of them.
 
-After an unclean shutdown (kill, loss of power, failed disk) the next registration of a broker
-removes it from ISR and ELR, whether it has lost records or not (KIP-966). While one member of ISR
-or ELR has had none since it registered, no committed record may be lost. Otherwise the last known
-leader goes on with what its disk has: everything after a kill, only what was flushed after a loss
-of power.
+After an unclean shutdown (a kill, a power loss or a disk failure), the broker's next registration
+removes it from the ISR and the ELR, whether or not it lost records (KIP-966). No committed record
+may be lost while at least one ISR or ELR member has had no unclean shutdown since it registered.
+Otherwise the last known leader continues with the data on its disk: all records after a kill, but
+only the flushed records after a power loss.
 """
 
 from collections.abc import Callable
@@ -16,31 +16,36 @@ from minikafka.sim.node import BrokerNode
 
 
 class UncleanShutdowns:
-    """Calls `at_risk(key, offset)` when a partition's records from `offset` on may be lost."""
+    """Tracks unclean shutdowns, and calls `at_risk(key, offset)` when a partition may lose its
+    records from `offset` on.
+    """
 
     def __init__(self, nodes: dict[int, BrokerNode], metadata: MetadataChecker) -> None:
         self.at_risk: Callable[[TopicIdPartition, int], None] = _nobody
         self._nodes = nodes
         self._metadata = metadata
-        self._died: dict[int, int] = {}  # broker id: broker epoch
+        self._died: dict[int, int] = {}  # broker id -> broker epoch
         self._lost_power: dict[int, int] = {}
         self._sure: dict[tuple[int, TopicIdPartition], int] = {}
 
     def has_died(self, broker_id: int) -> bool:
-        """Whether its last shutdown was unclean and it has not registered since."""
+        """Return whether the broker shut down uncleanly and has not registered since."""
         return self._died.get(broker_id) == self._metadata.broker_epoch(broker_id)
 
     def has_lost_power(self, broker_id: int) -> bool:
-        """Whether it has lost power and has not registered since."""
+        """Return whether the broker lost power and has not registered since."""
         return self._lost_power.get(broker_id) == self._metadata.broker_epoch(broker_id)
 
     def has_ever_lost_power(self, broker_id: int) -> bool:
-        """Whether it has lost power before, registered again or not."""
+        """Return whether the broker has lost power at any time in this run."""
         return broker_id in self._lost_power
 
     def before_power_loss(self, broker_id: int) -> None:
-        """Just before a loss of power: note what is durable. Afterwards it cannot be told, because
-        recovery may remove more than the loss of power did."""
+        """Record the durable end offset of each of the broker's logs just before a power loss.
+
+        These offsets cannot be determined afterwards, because log recovery may remove more records
+        than the power loss did.
+        """
         disk = self._nodes[broker_id].disk
         for topic, index, partition in self._metadata.image.partitions():
             if broker_id in partition.replicas:
@@ -49,7 +54,9 @@ class UncleanShutdowns:
                 self._sure[broker_id, (topic.topic_id, index)] = end
 
     def crashed(self, broker_id: int, power: bool) -> None:
-        """A process was killed or has lost power."""
+        """Record that a broker was killed or lost power, and check the partitions that relied on
+        it.
+        """
         epoch = self._metadata.broker_epoch(broker_id)
         self._died[broker_id] = epoch
         if power:
@@ -59,13 +66,17 @@ class UncleanShutdowns:
                 self.check_partition((topic.topic_id, index), partition)
 
     def check_partition(self, key: TopicIdPartition, partition: PartitionImage) -> None:
-        """After an unclean shutdown or a change of ISR or ELR: records are at risk if all members
-        had an unclean shutdown, whether the controller knows that or not.
+        """Mark unflushed records as at risk if no ISR or ELR member is left to protect them.
+
+        That is the case if all members had an unclean shutdown, whether or not the controller knows
+        it yet, and at least one lost power. Call this after an unclean shutdown and after a change
+        of the ISR or the ELR.
         """
         members = dict.fromkeys((*partition.isr, *partition.elr))
         if not all(self.has_died(member) for member in members):
             return
-        # The last known leader may have registered again, with what its shutdown has left.
+        # The last known leader may have registered again with only the data that survived its
+        # shutdown.
         members |= dict.fromkeys(partition.last_known_elr)
         without_power = [
             m for m in members if m in self._died and self._lost_power.get(m) == self._died[m]
@@ -75,4 +86,4 @@ class UncleanShutdowns:
 
 
 def _nobody(key: TopicIdPartition, offset: int) -> None:
-    """Until `at_risk` is set."""
+    """Do nothing. This is the default `at_risk` callback."""

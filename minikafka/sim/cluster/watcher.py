@@ -1,7 +1,7 @@
-"""Reads the state of every broker after each of its callbacks, and tells the checkers what changed.
+"""Inspects a broker's state after each of its callbacks and reports the changes to the checkers.
 
-So a guarantee is checked at the moment when a node first relies on it. This is the only checker
-that knows the attributes of a broker.
+This way, a guarantee is checked at the moment when a node first relies on it. The metadata and
+partition checkers do not access a broker's attributes themselves.
 """
 
 from collections.abc import Collection
@@ -22,7 +22,7 @@ _HW: Final = "high watermarks"
 
 
 class _Seen(NamedTuple):
-    """A partition's state after the last callback."""
+    """The state of a partition replica after the last callback."""
 
     high_watermark: int
     log_end_offset: int
@@ -43,7 +43,7 @@ _partition_state: Final = attrgetter(
 
 
 class _Life:
-    """The last known state of one process."""
+    """The last observed state of one broker process."""
 
     def __init__(self, process: Process) -> None:
         self.process = process
@@ -56,7 +56,7 @@ class _Life:
 
 
 class Watcher:
-    """To be set as the loop's `watch`."""
+    """The observer that a simulated cluster installs as the loop's `watch` callback."""
 
     def __init__(
         self,
@@ -72,7 +72,7 @@ class Watcher:
         self._lives: dict[int, _Life] = {}
 
     def __call__(self, process: Process) -> None:
-        """A callback of `process` has ended."""
+        """Inspect the broker in `process` after one of its callbacks has run."""
         found = self._nodes.get(process.machine.name)
         if found is None or process.dead:
             return
@@ -95,7 +95,8 @@ class Watcher:
             changed = [
                 each for each in zip(partitions, states, strict=True) if each[1] not in before
             ]
-            # One callback may decide the end of a transaction and write its markers: cause first.
+            # One callback may both decide a transaction and write its markers. The checkers must
+            # see the decision first.
             changed.sort(key=lambda each: each[0].topic != TRANSACTION_STATE_TOPIC)
             for partition, state in changed:
                 self._look_at(node_id, life, partition, _Seen(*state[:-1]))
@@ -149,8 +150,9 @@ class Watcher:
             sentence = f"node {node_id}: {name} {now.high_watermark}, end {now.log_end_offset}"
             self._findings.violate(_HW, sentence + ": beyond the end of the log")
         elif before is not None and (now.high_watermark > before.high_watermark or leads_anew):
-            # A high watermark that a follower has read from its checkpoint proves nothing: records
-            # below it may be older than an unclean election, and the first fetch truncates them.
+            # Only a high watermark that has moved is checked. A follower's checkpointed value
+            # proves nothing: the records below it may predate an unclean election, and the first
+            # fetch then truncates them.
             epoch = now.leader_epoch
             self._partitions.committed(node_id, key, name, now.high_watermark, epoch)
 
@@ -164,13 +166,13 @@ class Watcher:
 
 
 def quorum_of(broker: Broker) -> RaftManager | None:
-    """The quorum member of a broker's process; None before it has started."""
+    """Return the broker's Raft manager, or None if the manager is not running."""
     quorum = broker._quorum
     return quorum if quorum is not None and quorum._is_open and hasattr(quorum, "_node") else None
 
 
 def partitions_of(broker: Broker) -> Collection[Partition]:
-    """The replicas of a broker; none before they are loaded."""
+    """Return the broker's partition replicas. The result is empty until they are loaded."""
     logs = broker._log_directories
     replicas = None if logs is None else logs.replicas
     return () if replicas is None else replicas._by_name.values()

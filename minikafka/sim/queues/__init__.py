@@ -1,6 +1,7 @@
-"""Share groups (KIP-932) and streams groups (KIP-1071) on a simulated cluster.
+"""Simulation of share groups (KIP-932) and streams groups (KIP-1071) on a cluster.
 
-`scenario` runs a seed. A `feeder` writes jobs for `worker`s that speak the protocol themselves, so
-that they can misbehave, and for the SDK's (`sdk_workers`). `leader_probes` tell `queue_checker`
-what leaders hand out and take back; `task_checker` judges what `stream_thread`s are given.
+`scenario` runs a seed. `feeder` writes jobs, which are consumed by the SDK's clients
+(`sdk_workers`) and by workers that use the protocol directly so that they can misbehave (`worker`).
+`leader_probes` reports deliveries and acknowledgements to `queue_checker`. `task_checker` checks
+the tasks that are assigned to the members in `stream_thread`.
 """

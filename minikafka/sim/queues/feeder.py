@@ -1,4 +1,4 @@
-"""Writes the jobs: plain batches, and transactions that stay open for a while and may abort."""
+"""The producer of the queue's jobs, which writes plain batches and transactions that may abort."""
 
 import asyncio
 from contextlib import closing, suppress
@@ -23,7 +23,9 @@ _TRANSACTION_TIMEOUT_MS: Final = 60_000
 
 
 class Feeder:
-    """The checker takes the jobs from the log, so it does not matter which writes fail."""
+    """Writes jobs to the queue. Failed writes are harmless, because the checker reads the jobs from
+    the log.
+    """
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
@@ -32,7 +34,7 @@ class Feeder:
         self._numbers = count()
 
     async def run(self) -> None:
-        """Until the calm; it leaves no transaction open."""
+        """Write jobs until the faults are over, and leave no transaction open."""
         producer = TransactionalProducer(self._client, "feeder", 2, _TRANSACTION_TIMEOUT_MS)
         is_ready = False
         with closing(self._client):

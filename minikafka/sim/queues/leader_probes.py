@@ -1,7 +1,8 @@
-"""Tells the checker what share partition leaders hand out, and what they are told.
+"""Probes that report the deliveries and acknowledgements at share partition leaders to the checker.
 
-Workers could not: a delivery counts even if its response is lost, and a lock begins and ends by
-the leader's clock. Only arguments and results are passed on, not what a leader believes.
+The workers cannot report these events, because a delivery counts even if its response is lost, and
+locks are timed by the leader's clock. The probes pass on only arguments and results, not the
+leader's internal state.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +21,7 @@ from minikafka.sim.queues.queue_checker import Leader, QueueChecker
 
 @contextmanager
 def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
-    """Watch all leaders, until the end of the block."""
+    """Observe all share partition leaders inside the `with` block."""
 
     def acquire(original: Any, fetch: DelayedShareFetch, place: Any, *rest: Any) -> Any:
         member_id, led = fetch._session.member_id, fetch._session.partitions[place]

@@ -1,4 +1,4 @@
-"""An operator who sets the queue up, deletes its records, and alters its group's offsets."""
+"""A simulated operator that sets up the queue, deletes its records, and alters its group's offsets."""
 
 import asyncio
 from contextlib import closing, suppress
@@ -27,7 +27,11 @@ _ALTER_ATTEMPTS: Final = 15
 
 
 class QueueOperator:
-    """`faults` are its changes, by name, with those of the operator of transactions."""
+    """The operator of the `queues` workload.
+
+    `faults` maps fault names to the operator's actions, and includes the actions from the
+    `transactions` workload.
+    """
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
@@ -38,7 +42,10 @@ class QueueOperator:
         }
 
     async def set_up(self) -> None:
-        """The group's configs come first: a broker that knows the topic knows them."""
+        """Set the group's configs and then create the topics.
+
+        In this order, every broker that knows the topic also knows the configs.
+        """
         workload = self._stage.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
         own = [
@@ -56,7 +63,7 @@ class QueueOperator:
         )
 
     async def _delete_records(self, random: Random) -> None:
-        """Up to a recent offset, where records are in flight."""
+        """Delete records up to a recent offset, where records are likely to be in flight."""
         queue = self._stage.queue
         index = int(random() * len(queue.indexes()))
         offset = int(queue.log(index).end_offset * (1 - random() ** 2))
@@ -67,7 +74,7 @@ class QueueOperator:
             await client.call_once(Call(Route(JOBS, index), request, 2, lambda _: 0))
 
     async def _alter_offsets(self, random: Random) -> None:
-        """Send the workers out of their group, and move it back or forth in some partitions."""
+        """Make the workers leave the group, and move its start offset in some partitions."""
         stage = self._stage
         partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
         for index in stage.queue.indexes():
@@ -86,7 +93,8 @@ class QueueOperator:
         with closing(self._client()) as client:
             for _ in range(_ALTER_ATTEMPTS):
                 await asyncio.sleep(HEARTBEAT_S)
-                with suppress(KafkaError):  # Members are left, or a coordinator is away.
+                # The request fails while the group has members or its coordinator is unavailable.
+                with suppress(KafkaError):
                     await client.call_once(call)
                     break
         stage.alterations -= 1

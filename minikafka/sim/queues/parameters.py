@@ -1,4 +1,4 @@
-"""What a seed decides about queues and streams groups, and the situations that seeds must reach."""
+"""The random parameters of the `queues` workload, and the situations that its seeds must reach."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -17,7 +17,9 @@ LOCK_S: Final = 1.0
 SESSION_S: Final = 0.8
 HEARTBEAT_S: Final = 0.2
 WINDOW: Final = 100
-"""Like the lock, the least that Kafka allows."""
+"""The maximum number of in-flight records per partition. Like `LOCK_S`, it is the minimum that
+Kafka allows.
+"""
 
 RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
 
@@ -64,10 +66,11 @@ BRANCHES: Final = (
 
 
 class WorkloadParameters(NamedTuple):
-    """`workers` has the kind of each, `threads` the process of each member of the streams group.
+    """The parameters of the clients in the `queues` workload.
 
-    A client dies, hangs or loses its connections about every `mishap_s` seconds. A batch has up to
-    `batch_size` jobs, of which `poison_share` always fail.
+    `workers` has the kind of each worker, and `threads` has the process id of each streams group
+    member. A client dies, hangs or loses its connections about every `mishap_s` seconds. A batch
+    has up to `batch_size` jobs, and the fraction `poison_share` of the jobs always fails.
     """
 
     workers: tuple[str, ...]
@@ -82,7 +85,7 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """The clients of a seed."""
+    """Draw the parameters of a seed's clients."""
     others = (RAW, RAW, CONSUMER, SERVICE)
     return WorkloadParameters(
         workers=(RAW, *(others[int(random() * 4)] for _ in range(1 + int(random() * 2)))),
@@ -100,7 +103,7 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """The cluster of a seed, with some of `faults`; without a `topology` one node or three."""
+    """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     hasty = hasty_cluster(random, topology, weights, lambda n: _settings(random, n, workload))
     return hasty._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)

@@ -1,7 +1,8 @@
-"""Checks a queue by a model of its own: who holds which record, and why a record is finished.
+"""Checks a share group against an independent model of record locks and finished records.
 
-It is told what leaders hand out and are told (`leader_probes`), what applications get, and what is
-committed to the queue's topic and to `__share_group_state`.
+The checker receives the leaders' deliveries and acknowledgements (from `leader_probes`), the
+records that applications process, and the batches that are committed to the queue's topic and to
+`__share_group_state`.
 """
 
 from collections import Counter, defaultdict
@@ -27,7 +28,9 @@ LIMITED: Final = "no record is delivered beyond its limit"
 GENUINE: Final = "a worker gets the log's records, with read_committed only committed ones"
 
 _EARLY_S: Final = 0.005
-"""Leaders count whole milliseconds, and read their disk after the clock."""
+"""The tolerance for locks that expire early. Leaders count whole milliseconds, and read the clock
+before they read the disk.
+"""
 _FINAL: Final = (AcknowledgeType.ACCEPT, AcknowledgeType.REJECT, AcknowledgeType.GAP)
 _BRANCH_OF: Final = {
     AcknowledgeType.ACCEPT: "record accepted",
@@ -39,7 +42,7 @@ _BRANCH_OF: Final = {
 
 
 class Leader(NamedTuple):
-    """Who serves a partition: `replica` stands for one process of one broker."""
+    """The leader of a share partition. `replica` identifies one process of one broker."""
 
     partition: int
     replica: object
@@ -53,15 +56,16 @@ class _Lock:
     leader: Leader
     delivery_count: int
     ends_s: float
-    """0 once its holder has let go."""
+    """The time at which the lock expires, or 0 once its holder has released it."""
 
 
 @dataclass
 class _Pass:
-    """One pass of the group over a partition; the next begins when its offset is altered.
+    """One pass of the group over a partition. Altering the group's offset starts a new pass.
 
-    `begin` is None until `latest` has been resolved. `settled` are the offsets that a holder has
-    called finished, `answered` those that it was told are stored, with the leader's epoch.
+    `begin` is the first offset of the pass, or None until `latest` has been resolved. `settled`
+    contains the offsets that a lock holder has acknowledged as finished. `answered` maps the
+    offsets whose acknowledgement was confirmed to the epoch of the confirming leader.
     """
 
     begin: int | None
@@ -75,7 +79,11 @@ class _Pass:
 
 @dataclass
 class _Partition:
-    """`passes` are by state epoch; `made` is (state epoch, time) of the last initialization."""
+    """The checker's state for one share partition.
+
+    `passes` is keyed by state epoch. `made` is the (state epoch, timestamp) of the last
+    initialization.
+    """
 
     current: _Pass
     passes: dict[int, _Pass] = field(default_factory=dict)
@@ -86,11 +94,11 @@ class _Partition:
     markers: set[int] = field(default_factory=set)
     aborted: set[int] = field(default_factory=set)
     undecided: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
-    """The offsets of each producer's open transaction."""
+    """The offsets in each producer's open transaction, by producer id."""
 
 
 class QueueChecker:
-    """Follows one share group with one topic."""
+    """Checks the deliveries and the stored state of one share group that consumes one topic."""
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self._cluster = cluster
@@ -102,20 +110,20 @@ class QueueChecker:
 
     @property
     def answered_count(self) -> int:
-        """Of how many records a worker was told that they are finished."""
+        """The number of records whose final acknowledgement a leader has confirmed to a worker."""
         return sum(len(each.answered) for each in self._partitions.values())
 
     def log(self, index: int) -> CommittedLog:
-        """What is committed to a partition of the queue."""
+        """Return the committed records of one partition of the queue."""
         topic = self._cluster.metadata.image.topics[JOBS]
         return self._cluster.partitions.log((topic.topic_id, index))
 
     def indexes(self) -> list[int]:
-        """The partitions that the queue's topic has by now."""
+        """Return the current partition indexes of the queue's topic."""
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
 
     def what_is_unfinished(self) -> str:
-        """The partitions whose stored start is not their end."""
+        """Describe the partitions whose stored start offset is below the log end, or return ""."""
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
             f"{JOBS}-{index} is finished up to {start} of {self.log(index).end_offset}"
@@ -133,14 +141,19 @@ class QueueChecker:
         return self._count_at_first_delivery is not None and index >= self._count_at_first_delivery
 
     def _pass(self, leader: Leader) -> _Pass:
-        """Nobody tells a leader of an alteration, so it may still be in an earlier one."""
+        """Return the pass that `leader` is serving.
+
+        Leaders are not notified when offsets are altered, so this may be an earlier pass.
+        """
         partition = self._partition(leader.partition)
         return partition.passes.get(leader.state_epoch, partition.current)
 
-    # -- what leaders do --------------------------------------------------------------------------
+    # -- leader events ----------------------------------------------------------------------------
 
     def delivered(self, leader: Leader, member_id: str, counts: Mapping[int, int]) -> None:
-        """A response is made with these offsets and delivery counts; it may never arrive."""
+        """Check a delivery, whose response may never arrive. `counts` maps offsets to delivery
+        counts.
+        """
         if self._count_at_first_delivery is None:
             self._count_at_first_delivery = len(self.indexes())
         if self._is_added(leader.partition):
@@ -158,7 +171,7 @@ class QueueChecker:
     def _judge_delivery(self, current: _Pass, offset: int, lock: _Lock) -> None:
         findings, leader, count = self._findings, lock.leader, lock.delivery_count
         told = f"{lock.member_id} gets {JOBS}-{leader.partition}@{offset}, delivery {count}"
-        # A deposed leader cannot know what its successor has been told.
+        # A deposed leader cannot know the acknowledgements that its successor has received.
         if current.answered.get(offset, leader.leader_epoch + 1) <= leader.leader_epoch:
             findings.violate(NOT_AGAIN, told)
         findings.require(count <= self._workload.delivery_limit, LIMITED, told)
@@ -174,7 +187,10 @@ class QueueChecker:
                 findings.reach("held record delivered by the next leader")
 
     def acknowledging(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
-        """A leader is about to apply acknowledgements. Only those of a record's holder count."""
+        """Record acknowledgements that a leader is about to apply.
+
+        Only acknowledgements from the member that holds a record's lock count.
+        """
         partition, current = self._partition(leader.partition), self._pass(leader)
         for offset, lock in self._locks_of(leader, member_id, types):
             if types[offset] != AcknowledgeType.RENEW:
@@ -189,7 +205,7 @@ class QueueChecker:
                     )
 
     def applied(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
-        """It has not refused them."""
+        """Record that the leader has accepted the acknowledgements, and extend renewed locks."""
         for kind in sorted(set(types.values())):
             self._findings.reach(_BRANCH_OF[AcknowledgeType(kind)])
         for offset, lock in self._locks_of(leader, member_id, types):
@@ -197,14 +213,14 @@ class QueueChecker:
                 lock.ends_s = self._cluster.loop.now + LOCK_S
 
     def answered(self, leader: Leader, types: Mapping[int, int]) -> None:
-        """It tells the worker that they are stored."""
+        """Record that the leader confirms to the worker that the acknowledgements are stored."""
         finished = [offset for offset, kind in types.items() if kind in _FINAL]
         self._partition(leader.partition).answered.update(finished)
         for offset in finished:
             self._pass(leader).answered.setdefault(offset, leader.leader_epoch)
 
     def session_ends(self, member_id: str) -> None:
-        """A leader is about to release what a member holds."""
+        """Release a member's locks, because a leader is about to close the member's share session."""
         for partition in self._partitions.values():
             for each in (partition.current, *partition.passes.values()):
                 for lock in (lock for locks in each.locks.values() for lock in locks.values()):
@@ -219,10 +235,10 @@ class QueueChecker:
         found = ((offset, locks[offset].get(leader.replica)) for offset in offsets)
         return [(offset, lock) for offset, lock in found if lock and lock.member_id == member_id]
 
-    # -- what clients do --------------------------------------------------------------------------
+    # -- client events ----------------------------------------------------------------------------
 
     def processed(self, index: int, offset: int, value: bytes | None) -> None:
-        """An application has been given a record."""
+        """Check a record that an application has received against the committed log."""
         partition, log = self._partition(index), self.log(index)
         partition.processed.add(offset)
         is_genuine = log.values.get(offset) == value
@@ -233,20 +249,25 @@ class QueueChecker:
         self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, sentence)
 
     def committed(self, accepted: Iterable[tuple[int, int]]) -> None:
-        """The SDK says that the acceptance of these (partition index, offset) is stored."""
+        """Require that a leader has confirmed each (partition index, offset) that the SDK
+        committed.
+        """
         self._findings.reach("SDK committed")
         for index, offset in accepted:
             sentence = f"the SDK has committed {JOBS}-{index}@{offset}, and no leader"
             self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, sentence)
 
     def altering(self, index: int, start_offset: int) -> None:
-        """The operator asks for this start; a request without an answer may act at any time."""
+        """Record that the operator is requesting a new start offset.
+
+        A request that gets no response may still take effect at any later time.
+        """
         self._partition(index).alterations.add(start_offset)
 
-    # -- what the logs say ------------------------------------------------------------------------
+    # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, name: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Process a newly committed batch of the queue's topic or of `__share_group_state`."""
         topic, _, index = name.rpartition("-")
         header = batch.header
         if topic == SHARE_GROUP_STATE_TOPIC:
@@ -288,18 +309,24 @@ class QueueChecker:
             finished += range(first, last + 1) if state in FINISHED else ()
         current.stored_start = value.start_offset
         if finished and current.is_judged:
-            # Later: the same callback may have committed a marker, or deleted records.
+            # The check is deferred, because the same callback may also have committed a marker or
+            # deleted records.
             loop = self._cluster.loop
             loop.at(loop.now, self._judge_finished, index, current, finished)
 
     def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
-        """Unless the operator has asked for it, the pass goes on: nothing is excused."""
+        """Handle an initialization of the share partition's state.
+
+        A new pass starts only if the operator requested this start offset. Otherwise the current
+        pass continues, and skipped or repeated records count as violations.
+        """
         partition.made = value.state_epoch, value.create_timestamp
         if value.start_offset in partition.alterations:
             self._findings.reach("offsets altered")
             before = partition.passes.get(value.state_epoch)
-            # Twice in one group epoch, with a fetch of a non-member between: as in Kafka, nothing
-            # fences the leader's writes then.
+            # The pass is not checked if the offset was altered twice in one group epoch and a
+            # non-member fetched in between. As in Kafka, nothing fences the leader's writes in that
+            # case.
             is_judged = before is None or (before.is_judged and not before.deliveries)
             partition.current = _Pass(value.start_offset, is_judged)
         partition.passes[value.state_epoch] = partition.current

@@ -1,4 +1,4 @@
-"""One seed: the workers of a queue and the threads of a streams group on a cluster with faults."""
+"""The `queues` workload, which runs a share group and a streams group on a cluster with faults."""
 
 import asyncio
 from collections.abc import Sequence
@@ -36,7 +36,7 @@ _WORKERS: Final[dict[str, Life]] = {RAW: run_worker, CONSUMER: run_consumer, SER
 
 
 async def _run(stage: Stage, schedule: list[Fault]) -> None:
-    """From the first start to the final checks; `schedule` counts from the first client."""
+    """Run the workload and its final checks. Fault times are relative to the clients' start."""
     cluster, loop, workload = stage.cluster, stage.cluster.loop, stage.workload
     lives = {f"w{slot}": _WORKERS[kind] for slot, kind in enumerate(workload.workers)}
     lives |= {f"t{slot}": partial(run_thread, each) for slot, each in enumerate(workload.threads)}
@@ -75,7 +75,7 @@ def run_queues(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed; the arguments are those of `run_cluster`."""
+    """Run one seed of the `queues` workload, with the same arguments as `run_cluster`."""
     with simulation(f"queues {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         workload = random_workload(loop.stream("workload").random)

@@ -1,4 +1,4 @@
-"""Members of the share group that are the SDK's `ShareConsumer` and `ShareService`."""
+"""Share group members that use the SDK's `ShareConsumer` and `ShareService`."""
 
 import asyncio
 from contextlib import suppress
@@ -14,11 +14,11 @@ _LOOK_EVERY_S: Final = 0.2
 
 
 class _Poisonous(Exception):
-    """A job has failed, as it always will."""
+    """Raised by the handler for a job that fails on every attempt."""
 
 
 async def run_consumer(stage: Stage, name: str, random: Random) -> None:
-    """One life of a worker that takes batches and commits each."""
+    """Run a `ShareConsumer` that commits after each batch, until it fails or must stop."""
     if not _may_work(stage):
         return
     consumer: ShareConsumer = ShareConsumer(
@@ -28,7 +28,7 @@ async def run_consumer(stage: Stage, name: str, random: Random) -> None:
         max_records=int(between(random, 2, 8 * stage.workload.batch_size)),
         **_options(name),
     )
-    with suppress(ClientError):  # It ends as a program would, and is started again.
+    with suppress(ClientError):  # The worker exits after an error and is then restarted.
         async with consumer:
             while _may_work(stage):
                 if records := await consumer.next_batch(1000 * _LOOK_EVERY_S):
@@ -48,13 +48,13 @@ async def _work_off(
         else:
             consumer.accept(record)
             accepted.append((record.partition, record.offset))
-    with suppress(ClientError):  # They may come again.
+    with suppress(ClientError):  # If the commit fails, the records may be delivered again.
         await consumer.commit()
         stage.queue.committed(accepted)
 
 
 async def run_service(stage: Stage, name: str, random: Random) -> None:
-    """One life of a service on the queue."""
+    """Run a `ShareService` on the queue until it fails or must stop."""
 
     async def handle(record: ShareRecord) -> None:
         stage.queue.processed(record.partition, record.offset, record.value)
@@ -91,7 +91,7 @@ def _may_work(stage: Stage) -> bool:
 
 
 def _work_s(stage: Stage, random: Random) -> float:
-    """Some jobs outlast their lock."""
+    """Draw the duration of a job in seconds. Some jobs take longer than their record lock lasts."""
     return 1.5 * LOCK_S if stage.chance(random, 0.05) else between(random, 0.002, 0.1)
 
 

@@ -1,4 +1,4 @@
-"""What the clients of a seed have in common, and the mishaps that befall them."""
+"""The state that the clients of the `queues` workload share, and the faults injected into clients."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -14,13 +14,17 @@ from minikafka.sim.queues.queue_checker import QueueChecker
 from minikafka.sim.queues.task_checker import TaskChecker
 
 POISON: Final = b"poison"
-"""With this begins a job that always fails."""
+"""The prefix of a job that fails on every attempt."""
 
 
 @dataclass
 class Stage:
-    """Once it `is_calm` nobody misbehaves or writes, and once it `is_over` all end. While there are
-    `alterations`, workers stay out of their group."""
+    """The state that all clients of one seed share.
+
+    Once `is_calm` is set, clients stop misbehaving and no more jobs are written. Once `is_over` is
+    set, all clients exit. While `alterations` is above zero, the workers stay out of their group so
+    that its offsets can be altered.
+    """
 
     cluster: SimCluster
     workload: WorkloadParameters
@@ -31,17 +35,20 @@ class Stage:
     alterations: int = 0
 
     def chance(self, random: Random, share: float) -> bool:
-        """Whether to misbehave."""
+        """Return True with probability `share`, but always False after the faults are over."""
         return random() < share and not self.is_calm
 
 
 Life = Callable[[Stage, str, Random], Coroutine[Any, Any, None]]
-"""A client from its start to its end; it is given a name that no other has had."""
+"""A coroutine function that runs a client until it exits. Each run receives a unique client name.
+"""
 
 
 async def keep_running(stage: Stage, machine_name: str, life: Life) -> None:
-    """Start a client again and again. It is killed, loses power, hangs, or has its connections
-    reset."""
+    """Run a client on a machine, and restart it until the seed is over.
+
+    At random times, the client is killed, loses power, hangs, or has its connections reset.
+    """
     cluster = stage.cluster
     machine = cluster.loop.machine(machine_name)
     random = cluster.loop.stream(f"mishaps {machine_name}").random
@@ -55,7 +62,7 @@ async def keep_running(stage: Stage, machine_name: str, life: Life) -> None:
                 break
             if not stage.is_calm:
                 await _befall(cluster, machine_name, random)
-        machine.crash(power=False)  # if it has ended by itself
+        machine.crash(power=False)  # This cleans up after a client that exited normally.
         await asyncio.sleep(between(random, 0.02, 0.4))
         if stage.is_over:
             return

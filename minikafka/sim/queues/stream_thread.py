@@ -1,4 +1,6 @@
-"""A member of the streams group. It runs no task, but takes and gives them up as a thread does."""
+"""A streams group member that accepts and revokes tasks like a stream thread, but does not run
+them.
+"""
 
 import asyncio
 from contextlib import closing
@@ -26,7 +28,7 @@ _COORDINATOR: Final = Route(CONSUMER_OFFSETS_TOPIC, APPLICATION)
 
 
 async def run_thread(process_id: str, stage: Stage, name: str, random: Random) -> None:
-    """One life of a thread. When it is fenced or has left, it joins under another member id."""
+    """Run a stream thread, which rejoins with a new member id after it leaves or is fenced."""
     with closing(ProtocolClient(stage.cluster, name)) as client:
         for number in count():
             if stage.is_over:
@@ -45,7 +47,10 @@ async def run_thread(process_id: str, stage: Stage, name: str, random: Random) -
 async def _be_member(
     stage: Stage, client: ProtocolClient, member_id: str, process_id: str, random: Random
 ) -> None:
-    """Raises KafkaError. Like Kafka's client, it repeats a heartbeat that has had no answer."""
+    """Join the group, send heartbeats for a while, and leave. Raises `KafkaError` on failure.
+
+    Like Kafka's client, the member repeats a heartbeat that got no response.
+    """
     joining = _heartbeat(member_id, _JOIN, [])
     joining.process_id, joining.topology = process_id, _topology()
     joining.rebalance_timeout_ms = int(1000 * SESSION_S)
@@ -55,7 +60,7 @@ async def _be_member(
     while not stage.is_over and not stage.chance(random, 0.02):
         if response.active_tasks is not None:
             given = tasks_of(response.active_tasks, response.standby_tasks)
-        if not stage.chance(random, 0.4):  # Else it is still closing its tasks.
+        if not stage.chance(random, 0.4):  # Otherwise it is still closing its old tasks.
             running = given
         stage.tasks.runs(member_id, running)
         await asyncio.sleep(HEARTBEAT_S * (0.5 + 0.5 * random()))
@@ -84,7 +89,11 @@ def _heartbeat(member_id: str, epoch: int, running: list[Task]) -> StreamsGroupH
 
 
 def _topology() -> Topology:
-    """The source that may grow has no changelog, whose size would no longer fit."""
+    """Return the topology of the streams application.
+
+    The subtopology whose source topic can grow has no changelog, because the changelog's partition
+    count would no longer match.
+    """
     changelog = TopicInfo(name=f"{APPLICATION}-changelog", replication_factor=1)
     return Topology(
         subtopologies=[

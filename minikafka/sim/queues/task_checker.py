@@ -1,4 +1,4 @@
-"""Checks the streams group: who has each task, by the coordinator's log and by its members."""
+"""Checks task ownership in the streams group, both in the coordinator's log and at the members."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -22,7 +22,7 @@ STATEFUL, STATELESS = "0", "1"
 
 
 class Task(NamedTuple):
-    """A task in one role."""
+    """A streams task together with its role, which is active or standby."""
 
     role: str
     subtopology_id: str
@@ -33,7 +33,7 @@ class Task(NamedTuple):
 
 
 def tasks_of(active: Iterable[Any], standby: Iterable[Any]) -> list[Task]:
-    """Those in the lists of a response or record."""
+    """Return the tasks in the active and standby lists of a response or a coordinator record."""
     return [
         Task(role, each.subtopology_id, index)
         for role, listed in ((ACTIVE, active), (STANDBY, standby))
@@ -43,7 +43,10 @@ def tasks_of(active: Iterable[Any], standby: Iterable[Any]) -> list[Task]:
 
 
 class TaskChecker:
-    """Follows one streams group. A member that the log has removed may believe what it likes."""
+    """Checks the task assignment of one streams group.
+
+    A member is no longer checked once the coordinator's log has removed it.
+    """
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self._cluster = cluster
@@ -51,16 +54,16 @@ class TaskChecker:
         self._workload = workload
         self._processes: dict[str, str] = {}
         self._written: dict[str, list[Task]] = {}
-        """What each member has or has yet to give up."""
+        """The tasks that are assigned to each member, including those that it must still revoke."""
         self._running: dict[str, list[Task]] = {}
         self._last_owners: dict[Task, str] = {}
 
     def joins(self, member_id: str, process_id: str) -> None:
-        """A thread of this process is about to join."""
+        """Record the process id of a member that is about to join."""
         self._processes[member_id] = process_id
 
     def runs(self, member_id: str, tasks: list[Task]) -> None:
-        """A member has these tasks now."""
+        """Record the tasks that a member is running now, and check for conflicts."""
         self._running[member_id] = tasks
         self._judge("members run", self._of_members())
         for task in tasks:
@@ -71,7 +74,7 @@ class TaskChecker:
             self._last_owners[task] = member_id
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Check the assignments in a newly committed batch of `__consumer_offsets`."""
         if not partition.startswith(CONSUMER_OFFSETS_TOPIC):
             return
         for key, value in coordinator_records(GROUP, batch):
@@ -80,7 +83,11 @@ class TaskChecker:
         self._judge("the coordinator has written", self._written)
 
     def what_is_unsettled(self) -> str:
-        """Unless just the living threads are members, and run every task with its standbys."""
+        """Describe the assignment if it has not converged, or return "" if it has.
+
+        It has converged when exactly the live threads are members and they run all active and
+        standby tasks.
+        """
         workload, running = self._workload, self._of_members()
         standbys = min(workload.standby_count, len(set(workload.threads)) - 1)
         sizes = {

@@ -1,7 +1,8 @@
-"""A member of the share group that speaks the protocol itself.
+"""A share group member that uses the protocol directly instead of the SDK.
 
-It fetches in both modes and with any limits, keeps records, renews them, opens sessions anew,
-repeats old acknowledgements, and may go on fetching after it has left its group.
+The worker fetches in both acquire modes and with random limits. It also holds on to records, renews
+locks, reopens sessions, repeats old acknowledgements, and may keep fetching after it has left its
+group.
 """
 
 import asyncio
@@ -27,12 +28,16 @@ _VERSION: Final = 2
 _WORK_S: Final = 0.08
 
 Said = dict[int, dict[int, AcknowledgeType]]
-"""By partition index and offset."""
+"""Acknowledgement types by partition index and offset."""
 
 
 @dataclass
 class _Session:
-    """`held` has the values by partition index and offset, None for a gap; `said` is the last."""
+    """The worker's share session with one broker.
+
+    `held` has the acquired values by partition index and offset, with None for a gap. `said` has
+    earlier acknowledgements, which the worker may send again.
+    """
 
     epoch: int = INITIAL_EPOCH
     indexes: list[int] = field(default_factory=list)
@@ -41,13 +46,13 @@ class _Session:
 
 
 async def run_worker(stage: Stage, name: str, random: Random) -> None:
-    """One life of a worker."""
+    """Run a worker until the seed is over or its process is killed."""
     with closing(ProtocolClient(stage.cluster, name)) as client:
         await Worker(stage, name, random, client).run()
 
 
 class Worker:
-    """Owns its member epoch, and a session with each broker that it takes for a leader."""
+    """A share group member that keeps a session with each broker that it believes to be a leader."""
 
     def __init__(self, stage: Stage, name: str, random: Random, client: ProtocolClient) -> None:
         self._stage = stage
@@ -62,7 +67,7 @@ class Worker:
         self._sessions: dict[int, _Session] = {}
 
     async def run(self) -> None:
-        """Work until the end of the seed."""
+        """Send heartbeats, fetches and acknowledgements until the seed is over."""
         stage, fetches_outside = self._stage, self._random() < 0.3
         while not stage.is_over:
             await self._heartbeat()
@@ -96,7 +101,11 @@ class Worker:
             self._assigned = [index for topic in topics for index in topic.partitions]
 
     def _by_leader(self) -> dict[int, list[int]]:
-        """It stays with a leader until that one refuses, so deposed ones are asked too."""
+        """Group the assigned partitions by their presumed leader.
+
+        The worker keeps using a leader until that broker returns an error, so deposed leaders
+        receive requests too.
+        """
         found: dict[int, list[int]] = {
             broker_id: [] for broker_id, each in self._sessions.items() if each.held or each.indexes
         }
@@ -128,7 +137,7 @@ class Worker:
                 del self._sessions[broker_id]
 
     def _verdicts(self, session: _Session, *, may_renew: bool) -> Said:
-        """What it says of the records that it holds; those of which it says nothing it keeps."""
+        """Choose acknowledgements for the held records. The worker keeps the records that it omits."""
         said: Said = {}
         for index, held in list(session.held.items()):
             keeps = self._stage.chance(self._random, 0.3)
@@ -223,7 +232,9 @@ class Worker:
         session.epoch = INITIAL_EPOCH if closes else session.epoch + 1
 
     def _batches(self, messages: Any, types: dict[int, AcknowledgeType]) -> list[Any]:
-        """Neighbours in one batch, with one type if they have the same."""
+        """Group consecutive offsets into batches. A batch lists only one type if all its types are
+        equal.
+        """
         batches: list[Any] = []
         for offset, kind in sorted(types.items()):
             if not batches or batches[-1].last_offset != offset - 1 or self._random() < 0.1:

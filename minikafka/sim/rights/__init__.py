@@ -1,4 +1,5 @@
-"""A cluster with an authorizer, whose ACLs change while tenants write, read and alter topics.
+"""Simulation of a cluster whose ACLs change while tenants write, read and alter topics.
 
-`clients` act, `checker` judges every answer by the ACLs of its time, and `scenario` runs a seed.
+`clients` sends the requests, `checker` checks each response against the ACLs that applied at the
+time, and `scenario` runs a seed.
 """

@@ -1,7 +1,8 @@
-"""Judges what tenants were allowed and refused by the ACLs that were in force at the time.
+"""Checks each authorization decision against the ACLs that were in force at the time.
 
-Brokers learn of an ACL a little after it is committed. So an answer is right if the ACLs agree with
-it at some offset between what its broker must have known when it was asked, and the end.
+Brokers learn of an ACL shortly after it is committed. So a decision is correct if it matches the
+ACLs at some metadata offset between the offset that the broker must have known at the time of the
+request and the end of the metadata log.
 """
 
 from collections.abc import Iterable
@@ -26,7 +27,9 @@ WITH_THE_RIGHT: Final = "who has the right is not refused"
 
 
 class Attempt(NamedTuple):
-    """What `user` has asked to do with `topic`, of a node that knew the log up to `offset`."""
+    """A request by `user` for `operation` on `topic`, sent to a node that knew the metadata up to
+    `offset`.
+    """
 
     user: str
     operation: AclOperation
@@ -35,7 +38,7 @@ class Attempt(NamedTuple):
 
 
 class RightsChecker:
-    """Keeps the ACLs as they were after each change, and every value that was sent."""
+    """Checks authorization decisions, using the history of the ACLs and of all produced values."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
@@ -49,13 +52,17 @@ class RightsChecker:
             self._history.append((image.offset, list(image.acls.values())))
 
     def known_to(self, node_id: int) -> int:
-        """What a broker has applied, and at least all that was committed before it started."""
+        """Return the metadata offset that a broker must know.
+
+        This is the offset that the broker has applied, but at least the last offset that was
+        committed before the broker started.
+        """
         broker = self._cluster.nodes[node_id].broker
         applied = -1 if broker is None or broker.quorum is None else broker.quorum.image.offset
         return max(applied, self._cluster.metadata.committed_at_start[node_id] - 1)
 
     def allowed(self, attempt: Attempt) -> None:
-        """It was done, or has failed for another reason than rights."""
+        """Check an attempt that succeeded, or that failed for a reason other than authorization."""
         self._cluster.findings.reach(f"{attempt.operation.name} allowed")
         self._cluster.findings.require(
             True in self._verdicts(attempt), WITHOUT_THE_RIGHT, f"{attempt} was allowed"
@@ -68,7 +75,9 @@ class RightsChecker:
         )
 
     def judge_log(self, values: Iterable[bytes]) -> None:
-        """At the end: also what nobody was told of has been written with the right."""
+        """Require that every value in a log was written with permission, even if it got no
+        response.
+        """
         for value in values:
             attempt = self.sent[value]
             is_right = value not in self.refused and True in self._verdicts(attempt)
@@ -84,7 +93,10 @@ class RightsChecker:
 
 
 def _permits(acls: list[AccessControlEntryRecord], attempt: Attempt) -> bool:
-    """The rules once more, without index or memory, for operations that no other implies."""
+    """Return whether `acls` allow the attempt, computed independently of the broker's authorizer.
+
+    This works only for operations that no other operation implies.
+    """
     permissions = {
         acl.permission_type
         for acl in acls

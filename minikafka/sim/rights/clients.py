@@ -1,4 +1,4 @@
-"""An operator who changes ACLs, and tenants who keep trying whatever they are told."""
+"""An operator that keeps changing ACLs, and tenants that keep sending requests even when denied."""
 
 import asyncio
 from collections.abc import Sequence
@@ -50,7 +50,7 @@ Item = TypeVar("Item")
 
 
 class _Client:
-    """Takes steps on a machine of its own, with pauses, until `stop`."""
+    """A client on a separate machine that repeats `_step`, with pauses, until `stop` is called."""
 
     def __init__(self, cluster: SimCluster, name: str, pause_s: float) -> None:
         self.name = name
@@ -75,7 +75,9 @@ class _Client:
 
 
 class Operator(_Client):
-    """A super user. The checker learns from the metadata log what has come of its requests."""
+    """A super user that creates and deletes ACLs. The checker reads the results from the metadata
+    log.
+    """
 
     def __init__(self, cluster: SimCluster, name: str) -> None:
         super().__init__(cluster, name, pause_s=0.6)
@@ -120,12 +122,15 @@ class Operator(_Client):
         await self._try(CreateAclsRequest(creations=[creation]), 3)
 
     async def _try(self, request: Message, version: int) -> None:
-        with suppress(KafkaError):  # No broker or no answer: the next step draws anew.
+        # A failed request is not retried. The next step draws a new one.
+        with suppress(KafkaError):
             await self._client.call_once(Call(None, request, version, lambda response: 0))
 
 
 class Tenant(_Client):
-    """Logs in at leaders and at other brokers, and stays in its fetch sessions."""
+    """An authenticated user that sends requests to leaders and to other brokers, and reuses fetch
+    sessions.
+    """
 
     def __init__(self, cluster: SimCluster, name: str, checker: RightsChecker) -> None:
         super().__init__(cluster, name, pause_s=0.1)
@@ -177,7 +182,9 @@ class Tenant(_Client):
         self._judge(attempt, code)
 
     async def _read(self, channel: Channel, broker_id: int, attempt: Attempt) -> None:
-        """All topics from their start; in a session, which then names none of them again."""
+        """Fetch all topics from their start. Later requests in the fetch session do not list them
+        again.
+        """
         session_id, epoch = self._sessions.pop(broker_id, (0, 0))
         partitions = [FetchPartition(partition=0, partition_max_bytes=100)]
         topics = [] if epoch else [FetchTopic(topic=name, partitions=partitions) for name in TOPICS]
@@ -191,7 +198,10 @@ class Tenant(_Client):
             self._judge(attempt._replace(topic=topic.topic), topic.partitions[0].error_code)
 
     async def _alter(self, channel: Channel, attempt: Attempt) -> None:
-        """The controller judges this. One that can commit knows all that was committed before."""
+        """Alter a topic config, which the controller authorizes.
+
+        A controller that can commit the change knows all ACLs that were committed earlier.
+        """
         attempt = attempt._replace(offset=self._cluster.metadata.end_offset - 1)
         change = configs.AlterableConfig(
             name="max.message.bytes", value=str(100_000 + int(1e9 * self._random()))
@@ -205,7 +215,11 @@ class Tenant(_Client):
             self._checker.allowed(attempt)
 
     def _judge(self, attempt: Attempt, code: int) -> None:
-        """Any other error comes after the check of rights, and so shows that it was passed."""
+        """Report a response to the checker.
+
+        Authorization is checked first, so any code other than `TOPIC_AUTHORIZATION_FAILED` means
+        that the request was allowed.
+        """
         if code == _DENIED:
             self._checker.denied(attempt)
         else:

@@ -1,4 +1,6 @@
-"""One seed of the workload `rights`: the clusters and faults of `cluster`, with an authorizer."""
+"""The `rights` workload, which adds an authorizer to the clusters and faults of the `records`
+workload.
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -59,7 +61,7 @@ def run_rights(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """As `run_cluster`."""
+    """Run one seed of the `rights` workload, with the same arguments as `run_cluster`."""
     with simulation(f"rights {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         drawn = random_parameters(loop.stream("climate").random, topology, faults)

@@ -1,7 +1,8 @@
-"""Sends requests to partition leaders and coordinators, and retries them.
+"""A minimal client that sends requests to partition leaders and coordinators, with retries.
 
-Leaders are looked up in the committed metadata instead of by Metadata requests, which keeps seeds
-short. Like any client, it stays with a leader until a request fails, so deposed ones are asked too.
+The client looks up leaders in the committed metadata instead of sending Metadata requests, which
+keeps runs short. Like a real client, it keeps using a leader until a request fails, so deposed
+leaders receive requests too.
 """
 
 import asyncio
@@ -23,14 +24,20 @@ _MAX_BACKOFF_S: Final = 0.3
 
 
 class Route(NamedTuple):
-    """The leader of a partition, given by its index or by a key that a coordinator hashes."""
+    """The destination of a request, which is the leader of one partition of `topic`.
+
+    `key` is the partition index, or a coordinator key that is hashed to a partition.
+    """
 
     topic: str
     key: int | str
 
 
 class Call(NamedTuple):
-    """A request and its destination (None: any broker). `error_of` reads a response's code."""
+    """A request and its destination. A `route` of None means any broker.
+
+    `error_of` extracts the error code from the response.
+    """
 
     route: Route | None
     request: Message
@@ -39,10 +46,10 @@ class Call(NamedTuple):
 
 
 class ProtocolClient:
-    """One connection to each broker.
+    """A minimal Kafka client with one connection to each broker.
 
-    `unanswered` counts requests without a response, which may still take effect at any time.
-    `responder` is the broker that gave the last response.
+    `unanswered` counts the requests that got no response and may still take effect at any time.
+    `responder` is the id of the broker that sent the last response.
     """
 
     def __init__(self, cluster: SimCluster, client_id: str) -> None:
@@ -54,7 +61,10 @@ class ProtocolClient:
         self._leaders: dict[Route | None, int] = {}
 
     async def call(self, call: Call) -> Any:
-        """The response, after as many attempts as it takes. Raises KafkaError unless retriable."""
+        """Send a request and return the response, retrying after every retriable error.
+
+        Raises `KafkaError` for an error that is not retriable.
+        """
         backoff_s = _FIRST_BACKOFF_S
         while True:
             try:
@@ -66,14 +76,18 @@ class ProtocolClient:
             backoff_s = min(3 * backoff_s, _MAX_BACKOFF_S)
 
     async def call_once(self, call: Call) -> Any:
-        """The response. Raises KafkaError with its code, or NETWORK_EXCEPTION if there is none."""
+        """Send a request once and return the response.
+
+        Raises `KafkaError` with the response's error code, or with `NETWORK_EXCEPTION` if no
+        response arrives.
+        """
         broker_id = self._leaders.pop(call.route, None) or self.leader_of(call.route)
         response = await self.call_at(broker_id, call)
         self._leaders[call.route] = broker_id
         return response
 
     async def call_at(self, broker_id: int, call: Call) -> Any:
-        """As `call_once`, of this broker, whatever the route is."""
+        """Send a request once to the given broker, ignoring its route. Raises like `call_once`."""
         if broker_id < 0:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
         try:
@@ -92,7 +106,9 @@ class ProtocolClient:
         return response
 
     def leader_of(self, route: Route | None) -> int:
-        """The broker at the end of `route` according to the committed metadata; -1 for none."""
+        """Return the broker id for `route` according to the committed metadata, or -1 if there is
+        none.
+        """
         image = self._cluster.metadata.image
         if route is None:
             return next((number for number, each in image.brokers.items() if not each.fenced), -1)

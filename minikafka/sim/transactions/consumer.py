@@ -1,4 +1,4 @@
-"""The requests of a consumer: membership in a KIP-848 group, committed offsets, and Fetch."""
+"""The consumer side of the protocol: KIP-848 group membership, OffsetFetch and Fetch."""
 
 from typing import Final, NamedTuple
 
@@ -30,9 +30,10 @@ _LEAVE_STATIC: Final = -2
 
 
 class GroupMember:
-    """A member that subscribes to one topic; `owned` are the indexes of its partitions.
+    """A consumer group member that subscribes to one topic. `owned` lists its partition indexes.
 
-    It gives partitions up as soon as it is told to, and reports that in its next heartbeat.
+    The member revokes partitions as soon as the coordinator requests it, and reports the revocation
+    in its next heartbeat.
     """
 
     def __init__(
@@ -58,7 +59,11 @@ class GroupMember:
         self._assignment: list[TopicPartitions] = []
 
     async def heartbeat(self) -> None:
-        """Join or stay. Raises KafkaError; then it has lost its partitions and will join again."""
+        """Send a heartbeat, which joins the group if necessary.
+
+        Raises `KafkaError` on failure. The member has then lost its partitions, and its next
+        heartbeat joins the group again.
+        """
         try:
             response = await self._client.call(self._heartbeat(self.epoch))
         except KafkaError:
@@ -67,7 +72,9 @@ class GroupMember:
         self._adopt(response.member_epoch, response.assignment.topic_partitions)
 
     async def leave(self) -> None:
-        """Leave; a static member's partitions are kept for its return. Raises KafkaError."""
+        """Leave the group, or raise `KafkaError`. The coordinator keeps a static member's
+        partitions.
+        """
         self._adopt(_JOIN, [])
         await self._client.call(self._heartbeat(_LEAVE_STATIC if self.instance_id else _LEAVE))
 
@@ -76,7 +83,9 @@ class GroupMember:
         self.owned = [index for topic in assignment for index in topic.partitions]
 
     def _heartbeat(self, epoch: int) -> Call:
-        """Always with all fields, so that it can be retried and is answered in full."""
+        """Build a heartbeat with all fields set, so that it can be retried and gets a full
+        response.
+        """
         request = ConsumerGroupHeartbeatRequest(
             group_id=self.group_id,
             member_id=self.member_id,
@@ -91,7 +100,10 @@ class GroupMember:
 
 
 async def fetch_offset(client: ProtocolClient, group_id: str, topic: str, index: int) -> int:
-    """The committed offset (0 for none), once no open transaction has a newer one (KIP-447)."""
+    """Return the group's committed offset for a partition, or 0 if it has none.
+
+    The call waits until no open transaction has a pending offset for the partition (KIP-447).
+    """
     topics = [OffsetFetchRequestTopics(name=topic, partition_indexes=[index])]
     group = OffsetFetchRequestGroup(group_id=group_id, topics=topics)
     request = OffsetFetchRequest(groups=[group], require_stable=True)
@@ -107,7 +119,10 @@ def _error_of_offset_fetch(response: OffsetFetchResponse) -> int:
 
 
 class Fetched(NamedTuple):
-    """What an application gets of one Fetch: `values` by offset, all below `next_offset`."""
+    """The records that an application receives from one Fetch.
+
+    `values` is keyed by offset, and `next_offset` is the offset at which the next fetch starts.
+    """
 
     values: dict[int, str]
     next_offset: int
@@ -123,7 +138,7 @@ async def fetch(
     read_committed: bool = True,
     max_bytes: int = 1 << 20,
 ) -> Fetched:
-    """Fetch from the leader without waiting. Raises KafkaError."""
+    """Fetch from the partition leader without waiting for new records. Raises `KafkaError`."""
     partition = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
     request = FetchRequest(
         isolation_level=int(read_committed),
@@ -141,7 +156,7 @@ async def fetch(
 
 
 def _without_aborted(data: PartitionData, offset: int) -> Fetched:
-    """Skip a producer's batches from the start of an aborted transaction to its next marker."""
+    """Decode the fetched records, leaving out the records of aborted transactions."""
     aborted = sorted(
         (each.first_offset, each.producer_id) for each in data.aborted_transactions or ()
     )

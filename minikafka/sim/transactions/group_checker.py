@@ -1,7 +1,7 @@
-"""Checks the consumer group: who owns each partition, and how its committed offsets move.
+"""Checks the partition ownership and the committed offsets of the consumer group.
 
 Each transaction processes one input record. So the input is processed exactly once if every commit
-moves an offset forward by exactly one.
+advances an offset by exactly one.
 """
 
 from collections import Counter, defaultdict
@@ -25,25 +25,29 @@ FENCED: Final = "a removed member commits no offsets"
 
 
 class GroupChecker:
-    """Follows one group with one topic. `offsets` are its committed ones by partition index."""
+    """Checks one consumer group with one topic. `offsets` has its committed offsets by partition
+    index.
+    """
 
     def __init__(self, findings: Findings) -> None:
         self.offsets: Counter[int] = Counter()
         self._findings = findings
         self._acknowledged: Counter[int] = Counter()
-        # By producer id and the unique metadata of the commit: (partition index, offset).
+        # This maps a producer id and a commit's unique metadata to (partition index, offset).
         self._pending: dict[int, dict[str, tuple[int, int]]] = defaultdict(dict)
-        # What each member has or has yet to revoke, according to the log.
+        # These are each member's partitions according to the log, including those that it must
+        # still revoke.
         self._held: dict[str, list[int]] = {}
-        # By partition index and member epoch, according to the responses.
+        # These are the owners by partition index and member epoch, according to the heartbeat
+        # responses.
         self._owners: dict[int, dict[int, GroupMember]] = defaultdict(dict)
         self._committers: dict[str, str] = {}
         self._coordinator_epoch: int | None = None
 
-    # -- what members are told --------------------------------------------------------------------
+    # -- client events ----------------------------------------------------------------------------
 
     def assigned(self, member: GroupMember) -> None:
-        """A heartbeat has succeeded."""
+        """Check a member's assignment after a successful heartbeat."""
         for index in member.owned:
             owners = self._owners[index]
             other = owners.get(member.epoch, member)
@@ -58,19 +62,19 @@ class GroupChecker:
             owners[member.epoch] = member
 
     def commits(self, member: GroupMember, metadata: str) -> None:
-        """A member is about to commit an offset with this unique metadata."""
+        """Record that a member is about to commit an offset with this unique metadata."""
         self._committers[metadata] = member.member_id
 
     def acknowledged(self, index: int, offset: int) -> None:
-        """EndTxn has committed this offset; its marker may still be on the way."""
+        """Record that EndTxn has committed an offset. The marker may not be written yet."""
         self._acknowledged[index] = max(offset, self._acknowledged[index])
 
     def lowest_offset(self, index: int) -> int:
-        """What the coordinator must at least return to an OffsetFetch that is sent now."""
+        """Return the lowest offset that an OffsetFetch sent now may return for the partition."""
         return max(self.offsets[index], self._acknowledged[index])
 
     def pending(self, index: int) -> set[str]:
-        """The metadata of the partition's commits that wait for their markers."""
+        """Return the metadata of the partition's offset commits that are waiting for their markers."""
         return {
             metadata
             for commits in self._pending.values()
@@ -79,7 +83,11 @@ class GroupChecker:
         }
 
     def fetched(self, index: int, offset: int, lowest: int, pending: set[str]) -> None:
-        """OffsetFetch has returned `offset`; `lowest` and `pending` are from before the request."""
+        """Check the `offset` that OffsetFetch has returned.
+
+        `lowest` and `pending` are the results of `lowest_offset` and `pending` from before the
+        request.
+        """
         sentence = f"partition {index} is at {offset}"
         self._findings.require(not pending & self.pending(index), STABLE, sentence)
         self._findings.require(offset >= lowest, OFFSETS, f"{sentence} after {lowest}")
@@ -87,10 +95,10 @@ class GroupChecker:
             offset <= self.offsets[index], EXACTLY_ONCE, f"{sentence}, which is not committed"
         )
 
-    # -- what the log says ------------------------------------------------------------------------
+    # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Check the offsets and assignments in a newly committed batch of `__consumer_offsets`."""
         if not partition.startswith(CONSUMER_OFFSETS_TOPIC):
             return
         header = batch.header
@@ -130,5 +138,9 @@ class GroupChecker:
 
 
 def _identity(member: GroupMember) -> str:
-    """A static member's successor inherits its partitions within the same epoch."""
+    """Return the member's instance id if it is static, and otherwise its member id.
+
+    The successor of a static member inherits its partitions within the same epoch, so the two count
+    as one owner.
+    """
     return member.instance_id or member.member_id

@@ -1,4 +1,4 @@
-"""Decodes committed batches for the checkers, and describes them for stories and transcripts."""
+"""Decodes committed batches for the checkers, and describes them for timelines and transcripts."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -22,30 +22,30 @@ from minikafka.sim.cluster.log_files import Batch
 
 
 def coordinator_records(schemas: Schemas, batch: Batch) -> Iterator[tuple[Any, Any]]:
-    """(key, value) of each record of a coordinator; a tombstone's value is None."""
+    """Yield the decoded (key, value) of each coordinator record. A tombstone's value is None."""
     for record in decode_records(batch.data):
         key = schemas.decode_key(record.key or b"")
         yield key, schemas.decode_value(key.api_key, record.value)[0] if record.value else None
 
 
 def values_of(batch: Batch) -> list[str]:
-    """The values of a producer's batch."""
+    """Return the record values of a data batch as strings."""
     return [(record.value or b"").decode() for record in decode_records(batch.data)]
 
 
 def is_commit_marker(batch: Batch) -> bool:
-    """Whether a control batch commits its transaction; otherwise it aborts it."""
+    """Return True if a control batch commits its transaction, and False if it aborts it."""
     (record,) = decode_records(batch.data)
     return decode_control_key(record.key) == ControlType.COMMIT
 
 
 def indexes_of(topics: list[Any]) -> list[int]:
-    """The partition indexes in an assignment of one topic."""
+    """Return the sorted partition indexes of an assignment that covers one topic."""
     return sorted(index for topic in topics for index in topic.partitions)
 
 
 def describe(partition: str, batch: Batch) -> list[str]:
-    """A line for each record that matters to transactions or assignments."""
+    """Return one line of text for each record that concerns transactions or group assignments."""
     header = batch.header
     if header.is_control:
         lines = ["COMMIT marker" if is_commit_marker(batch) else "ABORT marker"]

@@ -1,4 +1,4 @@
-"""An operator who creates the topics, and then changes the cluster under running transactions."""
+"""A simulated operator that creates the topics and then changes the cluster while transactions run."""
 
 import asyncio
 from collections.abc import Mapping
@@ -34,7 +34,10 @@ _COORDINATOR_KEY_TYPES: Final = (0, 1)
 
 
 class Operator:
-    """`faults` are its changes, by name. One that fails because of another fault is not retried."""
+    """The operator of the `transactions` workload. `faults` maps fault names to its actions.
+
+    An action that fails because of another fault is not retried.
+    """
 
     def __init__(self, cluster: SimCluster, input_topic: str = INPUT) -> None:
         self._input_topic = input_topic
@@ -48,7 +51,10 @@ class Operator:
         }
 
     async def create_topics(self, topics: Mapping[str, tuple[int, int]]) -> None:
-        """Create the coordinators' topics, and these with (partitions, replication factor)."""
+        """Create the given topics and the coordinators' internal topics.
+
+        `topics` maps each name to (partition count, replication factor).
+        """
         request = CreateTopicsRequest(
             topics=[
                 CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
@@ -63,7 +69,7 @@ class Operator:
                 )
 
     async def _move_leader(self, random: Random) -> None:
-        """Move a leader or a coordinator to the next replica, while its broker keeps running."""
+        """Move a leader or a coordinator to the next replica without stopping its broker."""
         replicated = [each for each in self._image.partitions() if len(each[2].replicas) > 1]
         topic, index, partition = replicated[int(random() * len(replicated))]
         replicas = sorted(partition.replicas, key=lambda replica: replica == partition.leader)
@@ -82,8 +88,11 @@ class Operator:
         await self._add_partitions(self._input_topic, random)
 
     async def _grow_internal_topics(self, random: Random) -> None:
-        """Ask for more partitions, to which the keys would hash (ADR 15); then restart every
-        node."""
+        """Try to add partitions to an internal topic, and then restart every node.
+
+        The controller must reject the request, because coordinator keys would then hash to
+        different partitions (ADR 15).
+        """
         topic = CONSUMER_OFFSETS_TOPIC if random() < 0.5 else TRANSACTION_STATE_TOPIC
         if await self._add_partitions(topic, random) is ErrorCode.INVALID_PARTITIONS:
             self._cluster.findings.reach("more internal partitions refused")
@@ -93,7 +102,7 @@ class Operator:
             await self._cluster.until(SETTLES_S, self._cluster.who_is_down)
 
     async def _change_transaction_version(self, random: Random) -> None:
-        """Lower the feature, and raise it again."""
+        """Downgrade the feature `transaction.version`, and then upgrade it again."""
         for level, direction in ((int(random() * 2), _SAFE_DOWNGRADE), (2, _UPGRADE)):
             update = FeatureUpdateKey(
                 feature=TRANSACTION_VERSION, max_version_level=level, upgrade_type=direction

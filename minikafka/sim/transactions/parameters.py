@@ -1,6 +1,7 @@
-"""What a seed decides about transactions and groups, and the situations that seeds must reach.
+"""The random parameters of the `transactions` workload, and the situations that its seeds must
+reach.
 
-Timeouts are a fraction of a second, so that a seed of a few virtual seconds runs into them.
+Timeouts are about a second or less, so that they expire within a run of a few virtual seconds.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,7 +25,9 @@ _LOSE_PAGE_CACHE: Final = (
     "failing fsync",
     "full disk",
 )
-"""Only with a flush after each record: Kafka promises nothing for transactions that lose some."""
+"""These faults are used only in seeds that flush every record, because Kafka gives no guarantees
+for transactions that lose records.
+"""
 _NEED_PEERS: Final = (
     "cut",
     "isolate",
@@ -57,8 +60,9 @@ _WEIGHTS: Final = {
     "grow internal topics": 1,
     "change transaction version": 2,
 }
-"""Faults that reorder requests or move coordinators are cheaper than restarts, and drawn more
-often."""
+"""The relative frequency of each fault. Faults that reorder requests or move coordinators are
+cheaper to simulate than restarts, so they are drawn more often.
+"""
 FAULTS: Final = tuple(_WEIGHTS)
 
 BRANCHES: Final = (
@@ -92,11 +96,14 @@ BRANCHES: Final = (
 
 
 class WorkloadParameters(NamedTuple):
-    """`versions` has the newest protocol of each processor. Durations are in seconds.
+    """The parameters of the processors in the `transactions` workload. Durations are in seconds.
 
-    A processor works for up to `pause_s` between two requests. The `*_share`s are probabilities:
-    that it hangs at such a point, and that a request strays. New producers begin with
-    `first_epoch`.
+    Attributes:
+        versions: The newest transaction protocol version that each processor supports.
+        pause_s: The longest time for which a processor works between two requests.
+        hang_share: The probability that a processor hangs or crashes between two requests.
+        stray_share: The probability that a request is delivered late or twice.
+        first_epoch: The epoch with which new producers start.
     """
 
     versions: tuple[int, ...]
@@ -112,7 +119,7 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """The processors of a seed."""
+    """Draw the parameters of a seed's processors."""
     return WorkloadParameters(
         versions=tuple(1 + int(random() * 2) for _ in range(2 + (random() < 0.2))),
         static_members=random() < 0.3,
@@ -130,7 +137,7 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """The cluster of a seed, with some of `faults`; without a `topology` one node or three."""
+    """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     return hasty_cluster(random, topology, weights, lambda _: _settings(random, workload))
 
@@ -141,14 +148,17 @@ def hasty_cluster(
     weights: Mapping[str, int],
     own_settings: Callable[[int], Mapping[str, float]],
 ) -> ClusterParameters:
-    """One with short timeouts, that loses no committed record. `weights` say how often each fault
-    is drawn; `own_settings` is given the replication factor."""
+    """Draw the parameters of a cluster that has short timeouts and loses no committed records.
+
+    `weights` gives the relative frequency of each fault. `own_settings` receives the replication
+    factor and returns the workload's additional broker settings.
+    """
     drawn = "3" if random() < 0.2 else "1"
     topology = topology or drawn
     replicas = min(3, sum(plan.is_broker for plan in TOPOLOGIES[topology]))
     numbers = {**_short_timeouts(replicas), **own_settings(replicas)}
     if random() < 0.2:
-        # Transactions span segments, and coordinators load from compacted logs.
+        # With these settings, transactions span segments and coordinators load compacted logs.
         numbers |= {"log.roll.ms": 150, "log.cleaner.backoff.ms": 100}
     settings = {key: str(int(value)) for key, value in numbers.items()}
     excluded = set(_NEED_PEERS if replicas == 1 else ())

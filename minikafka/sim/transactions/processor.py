@@ -1,7 +1,7 @@
 """A consume-transform-produce service whose instances hang, crash and send requests out of order.
 
 Each transaction takes the next offset of an input partition that the instance owns, writes one or
-two output records, and commits the offset. The input records themselves are not needed.
+two output records, and commits the offset. The input records themselves are never read.
 """
 
 import asyncio
@@ -47,9 +47,11 @@ _ABORTED: Final = (ErrorCode.INVALID_TXN_STATE, ErrorCode.TRANSACTION_ABORTABLE)
 
 @dataclass
 class Service:
-    """What all instances share. `instances` has the newest of each slot, `tasks` what they started.
+    """The state that all instances of the service share.
 
-    Once `is_calm` is set, nobody misbehaves, and each instance ends after one more commit.
+    `instances` has the newest instance in each slot, and `tasks` has the tasks that the instances
+    have started. Once `is_calm` is set, the instances stop misbehaving, and each exits after one
+    more commit.
     """
 
     cluster: SimCluster
@@ -61,25 +63,26 @@ class Service:
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run `work` on the caller's machine."""
+        """Run `work` as a new task on the caller's machine."""
         self.tasks.append(self.cluster.loop.create_task(work))
 
     async def committed_offset(self, client: ProtocolClient, index: int) -> int:
-        """Fetch and check the group's offset of an input partition."""
+        """Fetch, check and return the group's committed offset for an input partition."""
         lowest, pending = self.group.lowest_offset(index), self.group.pending(index)
         offset = await fetch_offset(client, GROUP, INPUT, index)
-        # As in Kafka, a coordinator that has not heard of its successor answers with old offsets.
+        # As in Kafka, a deposed coordinator that has not noticed yet returns stale offsets, so its
+        # responses are not checked.
         if client.responder == client.leader_of(Route(CONSUMER_OFFSETS_TOPIC, GROUP)):
             self.group.fetched(index, offset, lowest, pending)
         return offset
 
 
 class _Crashed(Exception):
-    """The instance ends without another request."""
+    """Raised to make an instance exit without sending another request."""
 
 
 class Processor:
-    """One instance of the service: the `generation`-th in its `slot`."""
+    """One instance of the service. `generation` counts the earlier instances in the same `slot`."""
 
     def __init__(
         self, service: Service, slot: int, generation: int = 0, transactional_id: str = ""
@@ -125,7 +128,7 @@ class Processor:
         self._client.close()
 
     async def heartbeat(self) -> None:
-        """Send a heartbeat; a member that is fenced joins again with the next one."""
+        """Send a heartbeat. A fenced member rejoins the group with its next heartbeat."""
         try:
             await self.member.heartbeat()
         except KafkaError as error:
@@ -136,7 +139,7 @@ class Processor:
             self._service.group.assigned(self.member)
 
     async def _step(self) -> bool:
-        """One turn of the poll loop; whether it has committed a transaction."""
+        """Run one iteration of the poll loop, and return whether it committed a transaction."""
         if self._producer.version != self._version():
             self._producer.version, self._needs_epoch = self._version(), True
             self._findings.reach("producer changed its protocol")
@@ -186,7 +189,9 @@ class Processor:
         return commit
 
     async def _write_all(self, transaction: Transaction, position: tuple[int, int] | None) -> bool:
-        """Write the output and the next input `position`; False if it gave up on one of them."""
+        """Write the output records and the next input `position`. Return False if a write was
+        abandoned.
+        """
         producer, new_write = self._producer, self._service.transactions.new_write
         for _ in range(1 + int(self._random() * 2)):
             index = int(self._random() * OUTPUT_PARTITIONS)
@@ -205,7 +210,9 @@ class Processor:
         return is_written
 
     async def _write(self, call: Call) -> bool:
-        """Send a write, or leave it in flight to race with the abort (False)."""
+        """Send a write and return True, or leave it in flight to race with the abort and return
+        False.
+        """
         if self._chance(self._service.workload.stray_share / 4):
             self._service.spawn(self._stray("write", call, between(self._random, 1e-5, 0.1)))
             self._fence_stray_write()
@@ -217,7 +224,9 @@ class Processor:
         return True
 
     def _fence_stray_write(self) -> None:
-        """With version 1 only a new epoch keeps a late write out of the next transaction."""
+        """Request a new epoch under protocol version 1, to keep a late write out of the next
+        transaction.
+        """
         self._needs_epoch |= self._producer.version == 1
 
     async def _end(self, transaction: Transaction, *, commit: bool) -> None:
@@ -228,7 +237,8 @@ class Processor:
             copy = self._producer.prepare_end(commit=commit)
             self._service.spawn(self._stray("EndTxn", copy, between(self._random, 0.001, 0.5)))
         if transaction.has_stray_end:
-            await asyncio.sleep(between(self._random, 1e-4, 0.02))  # a copy may overtake it
+            # This lets a copy overtake the original request.
+            await asyncio.sleep(between(self._random, 1e-4, 0.02))
         unanswered = self._client.unanswered
         await self._producer.end(commit=commit)
         transaction.has_stray_end |= self._client.unanswered > unanswered
@@ -240,7 +250,7 @@ class Processor:
         return not self._service.is_calm and self._random() < probability
 
     async def _stray(self, kind: str, call: Call, delay_s: float) -> None:
-        """Deliver a request late, as if from a connection that the producer has given up."""
+        """Deliver a request late, as if it came from a connection that the producer has abandoned."""
         await asyncio.sleep(delay_s)
         with closing(ProtocolClient(self._service.cluster, f"{self._name} stray")) as client:
             try:
@@ -254,7 +264,9 @@ class Processor:
                 self._findings.reach(f"stray {kind} accepted")
 
     async def _maybe_fail(self) -> None:
-        """Crash; or hang, and go on late or as a zombie beside a successor."""
+        """Crash or hang at random. After hanging, the instance may find that it has become a
+        zombie.
+        """
         workload = self._service.workload
         if self._is_zombie or not self._chance(workload.hang_share):
             return
@@ -271,7 +283,10 @@ class Processor:
         return self._service.instances[self._slot] is not self
 
     def _start_successor(self, reason: str) -> None:
-        """With another transactional id only the group can fence this instance (KIP-447)."""
+        """Start the next instance in this slot, with the same or a new transactional id.
+
+        With a new id, only the consumer group can fence the old instance (KIP-447).
+        """
         self._tell(f"{reason} and is replaced")
         transactional_id = self._producer.transactional_id if self._random() < 0.5 else ""
         successor = Processor(self._service, self._slot, self._generation + 1, transactional_id)
@@ -288,7 +303,8 @@ class Processor:
             self._service.transactions.refused(self._producer, code)
         expected = [*_PRODUCER_FENCED, *_MEMBER_FENCED, *_ABORTED]
         if self._producer.version == 1 and self._client.unanswered:
-            # As in Kafka, the late copy of a batch makes its partition expect that sequence again.
+            # As in Kafka, a late copy of a batch resets the sequence number that its partition
+            # expects.
             expected.append(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
         if "refused writes" in self._service.cluster.fault_injector.injected:
             expected += [ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.GROUP_ID_NOT_FOUND]

@@ -1,7 +1,8 @@
-"""The requests of a transactional producer, in both versions of the protocol.
+"""A transactional producer that supports both versions of the transaction protocol.
 
-With version 1 (KIP-98) the producer adds each partition to its transaction before it writes there,
-and keeps its epoch. With version 2 (KIP-890) the leaders add them, and each EndTxn bumps the epoch.
+With version 1 (KIP-98), the producer adds each partition to its transaction before writing to it,
+and keeps its epoch. With version 2 (KIP-890), the leaders add the partitions, and each EndTxn bumps
+the epoch.
 """
 
 from typing import Final
@@ -30,17 +31,17 @@ from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSA
 from minikafka.sim.transactions.client import REQUEST_TIMEOUT_S, Call, ProtocolClient, Route
 from minikafka.sim.transactions.consumer import GroupMember
 
-# The API versions by which brokers tell the two protocols apart.
+# Brokers recognize the transaction protocol version from these API versions.
 _PRODUCE: Final = {1: 11, 2: 12}
 _TXN_OFFSET_COMMIT: Final = {1: 4, 2: 5}
 _END_TXN: Final = {1: 4, 2: 5}
 
 
 class TransactionalProducer:
-    """Owns producer id, epoch and sequence numbers. All coroutines raise KafkaError.
+    """A producer that tracks its id, epoch and sequence numbers. Its coroutines raise `KafkaError`.
 
-    The `prepare_*` methods return a request without sending it, so that it can be sent late or
-    twice.
+    The `prepare_*` methods return a request without sending it, so that the caller can send the
+    request late or twice.
     """
 
     def __init__(
@@ -56,7 +57,11 @@ class TransactionalProducer:
         self._added: set[Route] = set()
 
     async def initialize(self, *, resume: bool = False) -> None:
-        """Get a new epoch. With `resume` only if no other producer has taken over (KIP-360)."""
+        """Obtain a new producer epoch.
+
+        With `resume`, the request fails if another producer has taken over the transactional id
+        (KIP-360).
+        """
         request = InitProducerIdRequest(
             transactional_id=self.transactional_id,
             transaction_timeout_ms=self._timeout_ms,
@@ -67,7 +72,9 @@ class TransactionalProducer:
         self._enter_epoch(response.producer_id, response.producer_epoch)
 
     async def prepare_produce(self, topic: str, index: int, *values: str) -> Call:
-        """A Produce of one batch; with version 1 its partition is added first."""
+        """Build a Produce request for one batch. With version 1, first add the partition to the
+        transaction.
+        """
         route = Route(topic, index)
         if self.version == 1 and route not in self._added:
             await self._add_partition(topic, index)
@@ -98,7 +105,10 @@ class TransactionalProducer:
     async def prepare_offset_commit(
         self, member: GroupMember, index: int, offset: int, metadata: str
     ) -> Call:
-        """A TxnOffsetCommit on behalf of `member` (KIP-447); with version 1 its group is added."""
+        """Build a TxnOffsetCommit request on behalf of `member` (KIP-447).
+
+        With version 1, first add the member's group to the transaction.
+        """
         if self.version == 1:
             addition = AddOffsetsToTxnRequest(
                 transactional_id=self.transactional_id,
@@ -128,7 +138,7 @@ class TransactionalProducer:
         )
 
     def prepare_end(self, *, commit: bool) -> Call:
-        """The EndTxn of the open transaction."""
+        """Build the EndTxn request for the open transaction."""
         request = EndTxnRequest(
             transactional_id=self.transactional_id,
             producer_id=self.producer_id,

@@ -1,7 +1,7 @@
-"""One seed: an exactly-once service and a read_committed consumer on a cluster with faults.
+"""The `transactions` workload: an exactly-once service and a read_committed consumer under faults.
 
-A seed is short and dense. All faults begin within half a second, and half of them wait for the
-moment when the end of a transaction is decided and its markers are not written yet.
+A run is short and dense. All faults are scheduled within half a second. Half of them wait for the
+moment when a transaction's outcome is decided but its markers are not written yet.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ _POLL_S: Final = 0.15
 
 
 class TransactionScenario:
-    """The clients and checkers of one seed."""
+    """The clients and checkers of one seed of the `transactions` workload."""
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self.transactions = TransactionChecker(cluster.findings)
@@ -65,7 +65,7 @@ class TransactionScenario:
         cluster.fault_injector.aim = self._aim
 
     async def run(self, schedule: list[Fault]) -> None:
-        """From the first start to the final checks; `schedule` counts from the first client."""
+        """Run the workload and its final checks. Fault times are relative to the clients' start."""
         cluster, loop, service = self._cluster, self._cluster.loop, self._service
         machines = [f"p{slot}" for slot in range(len(service.workload.versions))]
         cluster.connect(machines)
@@ -106,7 +106,7 @@ class TransactionScenario:
         return sorted(self._cluster.metadata.image.topics[INPUT].partitions)
 
     async def _settle_group(self) -> None:
-        """Heartbeat until the surviving members share all partitions in one epoch."""
+        """Send heartbeats until the surviving members own all partitions and are in the same epoch."""
         instances = self._service.instances.values()
         while True:
             for instance in instances:
@@ -118,7 +118,9 @@ class TransactionScenario:
             await asyncio.sleep(_POLL_S)
 
     async def _read_at_random(self) -> None:
-        """Fetch from any offset that is known to exist, also from the middle of a transaction."""
+        """Keep fetching from random existing offsets, including offsets in the middle of
+        transactions.
+        """
         random = self._cluster.loop.stream("reader").random
         client = ProtocolClient(self._cluster, "reader")
         ends = [0] * OUTPUT_PARTITIONS
@@ -156,7 +158,7 @@ def run_transactions(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """Run one seed; the arguments are those of `run_cluster`."""
+    """Run one seed of the `transactions` workload, with the same arguments as `run_cluster`."""
     with simulation(f"transactions {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         workload = random_workload(loop.stream("workload").random)
@@ -183,7 +185,10 @@ def run_transactions(
 
 @contextmanager
 def _first_epoch(epoch: int) -> Iterator[None]:
-    """New transactional ids begin with this epoch: no seed is long enough to use up 32,767."""
+    """Make new transactional ids start at `epoch` inside the `with` block.
+
+    Otherwise no run would be long enough to exhaust the 32,767 producer epochs.
+    """
     next_epoch = initialization._next_epoch
 
     def aged(

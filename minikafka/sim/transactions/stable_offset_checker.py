@@ -1,7 +1,9 @@
-"""Checks that no transaction hangs: the leaders' last stable offsets pass every record in time.
+"""Checks that no transaction hangs, by requiring that the last stable offset passes each record in
+time.
 
-The limit is the transaction timeout, one interval of the coordinator's check for timeouts, and the
-time to replicate the abort and its markers. A fault postpones it until the cluster has recovered.
+The time limit is the sum of the transaction timeout, one interval of the coordinator's timeout
+check, and the time to replicate the abort and its markers. A fault extends the limit until the
+cluster has recovered.
 """
 
 import asyncio
@@ -19,7 +21,7 @@ _REPLICATION_S: Final = 0.1
 
 
 class StableOffsetChecker:
-    """Keeps (offset, time of its commit) of each transactional batch until it is stable."""
+    """Tracks the offset and commit time of each transactional batch until the batch is stable."""
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self._cluster = cluster
@@ -28,23 +30,23 @@ class StableOffsetChecker:
         self._recovered_s = 0.0
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Start tracking a newly committed batch if it is transactional."""
         if batch.header.is_transactional:
             self._unstable[partition].append((batch.header.base_offset, self._cluster.loop.now))
 
     def what_is_unstable(self) -> str:
-        """The partitions that have open transactions."""
+        """Describe the partitions that have open transactions, or return "" if there are none."""
         return ", ".join(
             f"{name} is unstable" for name, batches in self._unstable.items() if batches
         )
 
     async def run(self) -> None:
-        """Look at all leaders at intervals, for ever."""
+        """Check the last stable offsets of all leaders periodically, until cancelled."""
         cluster = self._cluster
         while True:
             await asyncio.sleep(_INTERVAL_S)
             if self._is_disturbed():
-                # A request between brokers that the fault has swallowed must time out first.
+                # An inter-broker request that was lost in the fault has to time out first.
                 self._recovered_s = cluster.loop.now + BROKER_REQUEST_TIMEOUT_S
             for node in cluster.nodes.values():
                 for each in partitions_of(node.broker) if node.broker is not None else ():

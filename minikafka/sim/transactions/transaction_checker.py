@@ -1,7 +1,8 @@
 """Checks that transactions are atomic and isolated.
 
-Producers report what they ask for and what they are told. The actual outcome of each write is taken
-from the committed logs: it is that of its producer's next marker in the same partition.
+Producers report their requests and the responses to the checker. The actual outcome of each write
+comes from the committed logs, where it is decided by the producer's next marker in the same
+partition.
 """
 
 from collections import defaultdict
@@ -37,10 +38,12 @@ _PREPARED: Final[dict[int, bool]] = {
 
 @dataclass(eq=False)
 class Transaction:
-    """A transaction as its producer sees it. Its `writes` are unique: values and offset metadata.
+    """A transaction from its producer's point of view.
 
-    `wants_commit` is None until EndTxn is sent; `has_stray_end` means that a copy of that request
-    may still arrive. `ended_by_stray` marks the victim of such a copy, which need not be atomic.
+    `writes` contains its unique record values and offset metadata strings. `wants_commit` is None
+    until EndTxn is sent. `has_stray_end` means that a late copy of that EndTxn may still arrive.
+    `ended_by_stray` marks a transaction that was ended by such a copy, and which therefore need not
+    be atomic.
     """
 
     name: str
@@ -57,7 +60,7 @@ class Transaction:
 
 @dataclass
 class _Write:
-    """A record in a log; `is_committed` is None until its marker."""
+    """A transactional record in a log. `is_committed` is None until its marker is written."""
 
     value: str
     leader_epoch: int
@@ -65,7 +68,9 @@ class _Write:
 
 
 class TransactionChecker:
-    """Follows all transactions. `on_prepare` is called when the end of one is decided."""
+    """Checks all transactions. `on_prepare` is called whenever a coordinator decides a
+    transaction's outcome.
+    """
 
     def __init__(self, findings: Findings) -> None:
         self.transactions: list[Transaction] = []
@@ -75,19 +80,22 @@ class TransactionChecker:
         self._logs: dict[str, dict[int, _Write]] = defaultdict(dict)
         self._open: dict[tuple[str, int], list[_Write]] = defaultdict(list)
         self._committed: set[str] = set()
-        # By transactional id: the last record, and the epoch of the coordinator that wrote it.
+        # This maps each transactional id to its last state record and the epoch of the coordinator
+        # that wrote the record.
         self._states: dict[str, tuple[TransactionLogValue, int]] = {}
 
-    # -- what clients do --------------------------------------------------------------------------
+    # -- client events ----------------------------------------------------------------------------
 
     def initialized(self, producer: TransactionalProducer) -> None:
-        """InitProducerId has succeeded: no earlier transaction of that id can start to commit."""
+        """Record a successful InitProducerId, which fences the id's transactions that have not
+        begun to commit.
+        """
         for each in self.transactions:
             if each.transactional_id == producer.transactional_id and not each.wants_commit:
                 each.is_fenced = True
 
     def begin(self, producer: TransactionalProducer) -> Transaction:
-        """A producer begins a transaction."""
+        """Record that a producer begins a transaction, and return the new transaction."""
         transaction = Transaction(
             f"t{len(self.transactions)}",
             producer.transactional_id,
@@ -98,14 +106,17 @@ class TransactionChecker:
         return transaction
 
     def new_write(self, transaction: Transaction) -> str:
-        """The value for the transaction's next write."""
+        """Register and return a unique value for the transaction's next write."""
         value = f"{transaction.name}.{len(transaction.writes)}"
         transaction.writes.append(value)
         self._writers[value] = transaction
         return value
 
     def refused(self, producer: TransactionalProducer, code: ErrorCode) -> None:
-        """A producer is told that its transaction is in the wrong state."""
+        """Check an error that says that a producer's transaction is in the wrong state.
+
+        With protocol version 2, such an error is allowed only if the producer's epoch is outdated.
+        """
         state, _ = self._states[producer.transactional_id]
         is_current = (state.producer_id, state.producer_epoch) == (
             producer.producer_id,
@@ -115,7 +126,7 @@ class TransactionChecker:
             self._findings.violate(UNDISTURBED, f"{producer.transactional_id} gets {code.name}")
 
     def read(self, partition: str, offset: int, fetched: Fetched) -> None:
-        """A read_committed consumer has fetched from `offset`."""
+        """Check the records that a read_committed consumer has fetched from `offset`."""
         log, response = self._logs[partition], fetched.response
         for at in range(offset, max(fetched.next_offset, response.last_stable_offset)):
             write = log.get(at)
@@ -130,10 +141,10 @@ class TransactionChecker:
         if response.last_stable_offset < response.high_watermark:
             self._findings.reach("reader held back by an open transaction")
 
-    # -- what the logs say ------------------------------------------------------------------------
+    # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Process a newly committed batch of transaction states, markers or transactional records."""
         header = batch.header
         if partition.startswith(TRANSACTION_STATE_TOPIC):
             for key, state in coordinator_records(TRANSACTION, batch):
@@ -161,7 +172,8 @@ class TransactionChecker:
 
     def _check_committed(self, partition: str, value: str) -> None:
         transaction, require = self._writers[value], self._findings.require
-        # Offset commits have no sequence numbers, and a second copy changes nothing.
+        # Offset commits may be duplicated, because they have no sequence numbers and a second copy
+        # changes nothing.
         is_once = value not in self._committed or partition.startswith(CONSUMER_OFFSETS_TOPIC)
         require(is_once, ATOMIC, f"{value} is committed twice in {partition}")
         self._committed.add(value)
@@ -193,8 +205,12 @@ class TransactionChecker:
             self.on_prepare()
 
     def _find_stray_end(self, producer: tuple[int, int], is_commit: bool) -> None:
-        """Version 1 cannot tell the transactions of one epoch apart. Its open one is excused only
-        if it has not asked for this end, and a stray EndTxn of an earlier one has."""
+        """Detect a version 1 transaction that was ended by a late EndTxn of an earlier transaction.
+
+        Version 1 cannot distinguish the transactions of one epoch. The open transaction is exempt
+        from the atomicity check only if it did not request this outcome and a stray EndTxn of an
+        earlier transaction did.
+        """
         same = [
             each for each in self.transactions if each.producer == producer and each.version == 1
         ]
@@ -204,10 +220,12 @@ class TransactionChecker:
             same[-1].ended_by_stray = True
             self._findings.reach("late v1 EndTxn ended the next transaction")
 
-    # -- at the end -------------------------------------------------------------------------------
+    # -- final checks -----------------------------------------------------------------------------
 
     def judge(self) -> None:
-        """All markers are written: compare each transaction with what its producer was told."""
+        """Compare each transaction's outcome with its producer's response, after all markers are
+        written.
+        """
         for each in self.transactions:
             if each.ended_by_stray:
                 continue
