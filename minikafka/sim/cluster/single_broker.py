@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from minikafka.sim.cluster.client_history import ClientHistory, Place, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
-from minikafka.sim.cluster.cluster import SimCluster
+from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, Random
 from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka_client import Admin
@@ -55,7 +55,8 @@ def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> C
     There is no failover to wait for, so the faults are shorter and closer together than in a
     cluster. Values are larger, so that a power loss tears more batches.
     """
-    settings = dict(parameters.settings)
+    # A topic that a client creates automatically would lack flush.messages=1 and its partitions.
+    settings = parameters.settings | {"auto.create.topics.enable": "false"}
     if MISSING_DISK in parameters.faults:
         settings["log.dirs"] = f"{LOG_DIR},{SECOND_LOG_DIR}"
     return parameters._replace(
@@ -116,6 +117,9 @@ class SingleBroker:
 
     async def _start_without_second_disk(self, random: Random) -> None:
         """Start the broker once or twice without its second disk, then mount the disk again."""
+        # Before the first topic exists, the disk may be unformatted, and the broker cannot miss it.
+        image = self._cluster.metadata.image
+        await self._cluster.until(SETTLES_S, lambda: "" if image.topics else "no topic exists")
         async with self._disk_swap:
             await self._kill_when_running()
             mount = self._node.disk.mount()
