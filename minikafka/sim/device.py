@@ -93,12 +93,16 @@ class SimDevice:
     # -- durability and crashes -------------------------------------------------------------------
 
     def surely(self, path: str) -> bytes | None:
-        """Return the file content that would survive any power loss, or None if the file might not."""
+        """Return the file content that would survive any power loss, or None if the file
+        might not.
+        """
         node = self.names.surely(path)
         return node.surely() if isinstance(node, FileNode) else None
 
     def surely_size(self, path: str) -> int:
-        """Return how many bytes of a file would survive any power loss, or 0 if the file might not."""
+        """Return how many bytes of a file would survive any power loss, or 0 if the file
+        might not.
+        """
         node = self.names.surely(path)
         return node.surely_size() if isinstance(node, FileNode) else 0
 

@@ -11,7 +11,9 @@ from minikafka.sim.inode import DirectoryNode, FileNode
 
 
 class DiskJobs:
-    """The multi-step operations of one mount. Each yields the duration of its next step in seconds."""
+    """The multi-step operations of one mount. Each yields the duration of its next step in
+    seconds.
+    """
 
     __slots__ = ("_disk", "_life", "_mount")
 

@@ -88,7 +88,9 @@ class DiskThread:
                 self._timer = loop.call_soon(self._turn, loop)
 
     def _step(self) -> float | None:
-        """Run one step, and return the seconds until the next step or None if the job has finished."""
+        """Run one step, and return the seconds until the next step or None if the job has
+        finished.
+        """
         job = self._jobs[0]
         job.started = True
         try:

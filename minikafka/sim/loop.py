@@ -225,7 +225,9 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     # -- connections ------------------------------------------------------------------------------
 
     def end_connections(self, process: Process, *, reset: bool) -> None:
-        """Close the connections of a dead process. `reset` is False if its machine has lost power."""
+        """Close the connections of a dead process. `reset` is False if its machine has lost
+        power.
+        """
         self.network.forget(process, reset=reset)
 
     async def create_server(  # type: ignore[override]  # no sockets, no TLS

@@ -71,7 +71,9 @@ class Names:
     # -- changing ---------------------------------------------------------------------------------
 
     def change(self, *edits: Edit) -> None:
-        """Apply `edits` as one atomic change, which is visible immediately but is not durable yet."""
+        """Apply `edits` as one atomic change, which is visible immediately but is not
+        durable yet.
+        """
         for directory, name, node in edits:
             if node is None:
                 del directory.names[name]

@@ -103,7 +103,9 @@ class BrokerNode:
             self._stopping.set_result(None)
 
     def crash(self, power: bool) -> None:
-        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if it is down."""
+        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if it
+        is down.
+        """
         if self.down.is_set():
             return
         if power:
@@ -200,7 +202,9 @@ class BrokerNode:
         return bytes(kept)
 
     def surely_holds(self, log: str, offset: int, value: bytes) -> bool:
-        """Return whether the record at `offset`, which has `value`, would survive any power loss."""
+        """Return whether the record at `offset`, which has `value`, would survive any power
+        loss.
+        """
         found: str | None = None
         complete, before = True, 0
         for path, visible_bytes in self.segments(log):

@@ -126,7 +126,9 @@ class Process:
         self.loop.enqueue(self)
 
     def stall(self, seconds: float) -> None:
-        """Simulate a blocking call, which suspends the process and advances its clock by `seconds`."""
+        """Simulate a blocking call, which suspends the process and advances its clock by
+        `seconds`.
+        """
         if seconds <= 0 or self.dead:
             return
         now = self.loop.now

@@ -75,7 +75,9 @@ class Scheduler:
         return Random(f"{self.seed}/{purpose}")
 
     def note(self, *event: object) -> None:
-        """Add an event to the digest and the trace. Two runs of one seed must note the same events."""
+        """Add an event to the digest and the trace. Two runs of one seed must note the same
+        events.
+        """
         text = repr(event)
         self.digest = zlib.crc32(_pack_time(self.now) + text.encode(), self.digest)
         if self.trace is not None:
@@ -252,7 +254,9 @@ class Scheduler:
 
 
 def _virtual_time(when: float, process: Process) -> float:
-    """Convert a time on a process's clock to virtual time, rounding up so that no timer is early."""
+    """Convert a time on a process's clock to virtual time, rounding up so that no timer is
+    early.
+    """
     machine = process.machine
     if machine.rate == 1.0 and not machine.offset_s:
         return when

@@ -123,7 +123,9 @@ class SimTransport(asyncio.Transport):
     # -- the asyncio interface --------------------------------------------------------------------
 
     def abort(self) -> None:
-        """Close immediately. The peer sees either a reset or a normal close, as with real kernels."""
+        """Close immediately. The peer sees either a reset or a normal close, as with real
+        kernels.
+        """
         if not self._lost:
             self._sender.send_end(reset=self._random() < 0.5)
             self.lose(None)

@@ -198,7 +198,9 @@ class SimCluster:
     async def within(
         self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], sentence: str
     ) -> None:
-        """Wait for `tasks`. Report the violation `sentence` if they take longer than `at_most_s`."""
+        """Wait for `tasks`. Report the violation `sentence` if they take longer than
+        `at_most_s`.
+        """
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
         for task in done:
             if not task.cancelled() and (error := task.exception()) is not None:

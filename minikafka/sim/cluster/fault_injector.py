@@ -251,7 +251,9 @@ class FaultInjector:
         node.disk.capacity = _MANY_BYTES
 
     async def _while_refusing(self, for_s: float) -> None:
-        """Make the internal topics reject every coordinator write as too large for `for_s` seconds."""
+        """Make the internal topics reject every coordinator write as too large for `for_s`
+        seconds.
+        """
         rules = {
             id(partition.rules): partition.rules
             for node in self._nodes.values()

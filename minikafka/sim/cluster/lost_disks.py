@@ -217,7 +217,9 @@ class LostDisksScenario:
         await self._cluster.until(SETTLES_S, who_differs)
 
     def _known_topics(self, node_id: int) -> set[str] | None:
-        """Return the node's topics, or None unless it is serving and has caught up with a leader."""
+        """Return the node's topics, or None unless it is serving and has caught up with a
+        leader.
+        """
         node = self._nodes[node_id]
         quorum = quorum_of(node.broker) if node.broker is not None and node.is_serving else None
         return set(quorum.image.topics) if quorum is not None and quorum.has_caught_up() else None

@@ -12,7 +12,9 @@ _FROM_THE_ISR = "leaders come from the ISR"
 
 
 class MetadataChangeChecker:
-    """Compares the state of partitions and brokers before and after each committed metadata batch."""
+    """Compares the state of partitions and brokers before and after each committed metadata
+    batch.
+    """
 
     def __init__(
         self,

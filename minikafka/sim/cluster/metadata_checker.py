@@ -92,7 +92,9 @@ class MetadataChecker:
             self._findings.violate("a leader commits with an entry of its own", sentence)
 
     def began(self, node_id: int) -> None:
-        """Start reading a node's log from the beginning, because a new process has started there."""
+        """Start reading a node's log from the beginning, because a new process has started
+        there.
+        """
         self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)
 

@@ -167,7 +167,9 @@ class PartitionChecker:
             reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
     def began(self, node_id: int) -> None:
-        """Start reading a node's logs from the beginning, because a new process has started there."""
+        """Start reading a node's logs from the beginning, because a new process has started
+        there.
+        """
         for node_and_key in [found for found in self._readers if found[0] == node_id]:
             del self._readers[node_and_key]
 
@@ -185,7 +187,9 @@ class PartitionChecker:
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
     ) -> None:
-        """Check the batches that a node has committed by advancing its high watermark in `epoch`."""
+        """Check the batches that a node has committed by advancing its high watermark in
+        `epoch`.
+        """
         known = self.log(key).high_watermarks
         known[epoch] = max(known.get(epoch, 0), high_watermark)
         reader = self._readers.get((node_id, key))
@@ -328,7 +332,9 @@ class PartitionChecker:
 
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:
-    """Return the next offset, leader epoch and CRC, which are the first three fields of `_Known`."""
+    """Return the next offset, leader epoch and CRC, which are the first three fields of
+    `_Known`.
+    """
     return header.next_offset, header.partition_leader_epoch, header.crc
 
 

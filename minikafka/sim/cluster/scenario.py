@@ -151,7 +151,9 @@ def run_cluster(
 
 
 def _lightened(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
-    """Return parameters that cause fewer records and fewer empty follower fetches between faults."""
+    """Return parameters that cause fewer records and fewer empty follower fetches between
+    faults.
+    """
     settings, wait = dict(parameters.settings), "replica.fetch.wait.max.ms"
     wait_ms, lag_ms = int(settings[wait]), int(settings["replica.lag.time.max.ms"])
     settings[wait] = str(max(wait_ms, min(5 * wait_ms, 500, lag_ms // 3)))

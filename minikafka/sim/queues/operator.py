@@ -1,4 +1,6 @@
-"""A simulated operator that sets up the queue, deletes its records, and alters its group's offsets."""
+"""A simulated operator that sets up the queue, deletes its records, and alters its group's
+offsets.
+"""
 
 import asyncio
 from contextlib import closing, suppress

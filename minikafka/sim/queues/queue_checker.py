@@ -220,7 +220,9 @@ class QueueChecker:
             self._pass(leader).answered.setdefault(offset, leader.leader_epoch)
 
     def session_ends(self, member_id: str) -> None:
-        """Release a member's locks, because a leader is about to close the member's share session."""
+        """Release a member's locks, because a leader is about to close the member's share
+        session.
+        """
         for partition in self._partitions.values():
             for each in (partition.current, *partition.passes.values()):
                 for lock in (lock for locks in each.locks.values() for lock in locks.values()):

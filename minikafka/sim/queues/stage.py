@@ -1,4 +1,6 @@
-"""The state that the clients of the `queues` workload share, and the faults injected into clients."""
+"""The state that the clients of the `queues` workload share, and the faults injected into
+clients.
+"""
 
 import asyncio
 from collections.abc import Callable, Coroutine

@@ -52,7 +52,9 @@ async def run_worker(stage: Stage, name: str, random: Random) -> None:
 
 
 class Worker:
-    """A share group member that keeps a session with each broker that it believes to be a leader."""
+    """A share group member that keeps a session with each broker that it believes to be a
+    leader.
+    """
 
     def __init__(self, stage: Stage, name: str, random: Random, client: ProtocolClient) -> None:
         self._stage = stage
@@ -137,7 +139,9 @@ class Worker:
                 del self._sessions[broker_id]
 
     def _verdicts(self, session: _Session, *, may_renew: bool) -> Said:
-        """Choose acknowledgements for the held records. The worker keeps the records that it omits."""
+        """Choose acknowledgements for the held records. The worker keeps the records that
+        it omits.
+        """
         said: Said = {}
         for index, held in list(session.held.items()):
             keeps = self._stage.chance(self._random, 0.3)

@@ -74,7 +74,9 @@ class GroupChecker:
         return max(self.offsets[index], self._acknowledged[index])
 
     def pending(self, index: int) -> set[str]:
-        """Return the metadata of the partition's offset commits that are waiting for their markers."""
+        """Return the metadata of the partition's offset commits that are waiting for their
+        markers.
+        """
         return {
             metadata
             for commits in self._pending.values()

@@ -1,4 +1,6 @@
-"""A simulated operator that creates the topics and then changes the cluster while transactions run."""
+"""A simulated operator that creates the topics and then changes the cluster while
+transactions run.
+"""
 
 import asyncio
 from collections.abc import Mapping

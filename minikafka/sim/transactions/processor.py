@@ -250,7 +250,9 @@ class Processor:
         return not self._service.is_calm and self._random() < probability
 
     async def _stray(self, kind: str, call: Call, delay_s: float) -> None:
-        """Deliver a request late, as if it came from a connection that the producer has abandoned."""
+        """Deliver a request late, as if it came from a connection that the producer has
+        abandoned.
+        """
         await asyncio.sleep(delay_s)
         with closing(ProtocolClient(self._service.cluster, f"{self._name} stray")) as client:
             try:

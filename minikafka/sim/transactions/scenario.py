@@ -106,7 +106,9 @@ class TransactionScenario:
         return sorted(self._cluster.metadata.image.topics[INPUT].partitions)
 
     async def _settle_group(self) -> None:
-        """Send heartbeats until the surviving members own all partitions and are in the same epoch."""
+        """Send heartbeats until the surviving members own all partitions and are in the
+        same epoch.
+        """
         instances = self._service.instances.values()
         while True:
             for instance in instances:

@@ -144,7 +144,9 @@ class TransactionChecker:
     # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """Process a newly committed batch of transaction states, markers or transactional records."""
+        """Process a newly committed batch of transaction states, markers or transactional
+        records.
+        """
         header = batch.header
         if partition.startswith(TRANSACTION_STATE_TOPIC):
             for key, state in coordinator_records(TRANSACTION, batch):
