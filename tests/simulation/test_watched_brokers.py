@@ -11,7 +11,7 @@ from minikafka.sim.loop import simulation
 
 
 async def _serve() -> None:
-    server = await asyncio.start_server(lambda reader, writer: None, None, 9092)
+    server = await asyncio.get_running_loop().create_server(asyncio.Protocol, None, 9092)
     await server.serve_forever()
 
 
