@@ -11,7 +11,7 @@ from minikafka.sim.queues.scenario import run_queues
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
-SEEDS = [*(("1", seed) for seed in (0, 1, 2, 8, 10, 17)), ("3", 0)]
+SEEDS = [*(("1", seed) for seed in range(6)), ("3", 0)]
 
 
 @cache
@@ -30,7 +30,7 @@ def test_the_guarantees_hold(nodes: str, seed: int) -> None:
 def test_every_situation_occurs() -> None:
     """Any change of timing changes what a seed does, so this takes more seeds if it must."""
     missing = set(BRANCHES)
-    for nodes, seed in [*SEEDS, *(("1", seed) for seed in range(3, 300))]:
+    for nodes, seed in [*SEEDS, *(("1", seed) for seed in range(6, 300))]:
         missing -= run(nodes, seed).reached.keys()
         if not missing:
             break
