@@ -113,48 +113,87 @@ def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m minikafka.sim", description="Runs brokers and clients from seeds."
+        prog="python -m minikafka.sim",
+        description="Run brokers, clients and faults in a deterministic simulation. Each seed produces "
+        "one reproducible run. The exit status is 1 if a seed violates a guarantee.",
     )
-    parser.add_argument("--seed", type=int, help="this one seed")
-    parser.add_argument("--seeds", type=int, default=100, help="so many seeds (100)")
-    parser.add_argument("--minutes", type=float, help="as many seeds as this time allows")
-    parser.add_argument("--first", type=int, default=0, help="the first of them (0)")
+    parser.add_argument("--seed", type=int, help="run only this seed and print its result")
+    parser.add_argument(
+        "--seeds", type=int, default=100, help="the number of seeds to run (default: 100)"
+    )
+    parser.add_argument(
+        "--minutes", type=float, help="run seeds for this many minutes instead of --seeds"
+    )
+    parser.add_argument("--first", type=int, default=0, help="the first seed to run (default: 0)")
     parser.add_argument(
         "--nodes",
         choices=(ONE_NODE, *(topology for topology in TOPOLOGIES if topology != ONE_NODE), "any"),
         default=ONE_NODE,
-        help="one broker (1), or a cluster: 3 and 5 are brokers and controllers in one, 1+3 are "
-        "controllers and brokers, any leaves it to the seed",
+        help="the cluster layout: a number of combined broker and controller nodes, "
+        "CONTROLLERS+BROKERS for separate roles, or 'any' to let each seed choose (default: "
+        "1)",
     )
     parser.add_argument(
         "--workload",
         choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS),
         default=RECORDS,
-        help="the SDK's clients (records), transactions and KIP-848 groups, share and streams "
-        "groups (queues), changing ACLs, or voters that lose their disks",
+        help="what to simulate: producers and consumers (records, the default), transactions and "
+        "KIP-848 groups (transactions), share and streams groups (queues), changing ACLs "
+        "(rights), or voters that lose their disks (disks)",
     )
-    parser.add_argument("--durability", choices=("page-cache", "fsync"), default="page-cache")
-    parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
+    parser.add_argument(
+        "--durability",
+        choices=("page-cache", "fsync"),
+        default="page-cache",
+        help="with one node, 'fsync' sets flush.messages=1 on the topics (default: page-cache)",
+    )
+    parser.add_argument(
+        "--order",
+        choices=("hosts", "shuffle"),
+        default="hosts",
+        help="'shuffle' also reorders the callbacks within each process (default: hosts)",
+    )
     parser.add_argument(
         "--faults",
-        help=f"comma-separated, some of: {', '.join(single_broker.FAULTS)}; only if they are "
-        "named: "
-        f"{', '.join(single_broker.STORAGE_FAULTS)}; in clusters: "
-        f"{', '.join(CLUSTER_FAULTS)}; with transactions: {', '.join(transactions.FAULTS)}; "
-        f"with queues: {', '.join(queues.FAULTS)}; "
-        f"with disks: {', '.join(lost_disks.MISHAPS)}; or none",
-    )
-    parser.add_argument("--keep", help="the numbers of the faults of a cluster that shall strike")
-    parser.add_argument(
-        "--all-branches", action="store_true", help="fail if a branch was not reached in clusters"
+        help="a comma-separated list of the faults that seeds choose from, or 'none'. "
+        f"For one node: {', '.join(single_broker.FAULTS)}, and only on request "
+        f"{', '.join(single_broker.STORAGE_FAULTS)}. "
+        f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
+        f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
+        f"For the queues workload: {', '.join(queues.FAULTS)}. "
+        f"For the disks workload: {', '.join(lost_disks.MISHAPS)}.",
     )
     parser.add_argument(
-        "--light", action="store_true", help="few records between the faults of a cluster"
+        "--keep", help="inject only the scheduled faults with these comma-separated numbers"
     )
-    parser.add_argument("--shrink", action="store_true", help="leave out faults while it fails")
-    parser.add_argument("--story", action="store_true", help="tell what happens in a cluster")
-    parser.add_argument("--trace", action="store_true", help="print every event")
-    parser.add_argument("--log-level", default="CRITICAL", help="of the brokers and clients")
+    parser.add_argument(
+        "--all-branches",
+        action="store_true",
+        help="fail unless the seeds together reach every situation that the workload lists",
+    )
+    parser.add_argument(
+        "--light",
+        action="store_true",
+        help="produce fewer records between faults (records workload)",
+    )
+    parser.add_argument(
+        "--shrink",
+        action="store_true",
+        help="reduce a failing seed to the faults that it needs to fail",
+    )
+    parser.add_argument(
+        "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
+    )
+    parser.add_argument(
+        "--trace",
+        action="store_true",
+        help="print every event, including packets and disk operations",
+    )
+    parser.add_argument(
+        "--log-level",
+        default="CRITICAL",
+        help="the log level of the simulated brokers and clients (default: CRITICAL)",
+    )
     return parser.parse_args()
 
 
@@ -166,7 +205,10 @@ def _fault_names(
     names = tuple(name.strip() for name in text.split(",") if name.strip() not in ("", "none"))
     unknown = [name for name in names if name not in (*known, *only_by_name)]
     if unknown:
-        raise SystemExit(f"no fault is named {', '.join(unknown)}")
+        raise SystemExit(
+            f"unknown fault for this workload and layout: {', '.join(unknown)}. --help lists the "
+            "faults."
+        )
     return names
 
 

@@ -21,7 +21,7 @@ async def read_to_the_ends(
         try:
             return await _read(bootstrap, topic, patience_ms)
         except CorruptData as error:
-            raise SimulationError(f"{topic} is damaged: {error}") from error
+            raise SimulationError(f"topic {topic} contains a corrupt batch: {error}") from error
         except ClientError:
             await asyncio.sleep(_RETRY_DELAY_S)
 
@@ -37,7 +37,9 @@ async def _read(bootstrap: str, topic: str, patience_ms: float) -> dict[tuple[in
         while left:
             batch = await consumer.next_batch(timeout_ms=patience_ms)
             if batch is None:
-                raise ClientError("the end of the log was told and is not served")
+                raise ClientError(
+                    "Fetch returned no records below the offset that ListOffsets returned"
+                )
             for record in batch.records():
                 found[record.partition, record.offset] = record.value or b""
             left = [place for place in left if await consumer.position(place) < ends[place]]

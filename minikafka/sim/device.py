@@ -131,7 +131,7 @@ class SimDevice:
 
         That operation raises `ProcessGone`.
         """
-        assert operation > 0, "operations count from 1"
+        assert operation > 0, "the operation number must be at least 1"
         self._crash_point = (self.operations + operation, power, moment)
 
     def cancel_crash(self) -> None:
@@ -175,7 +175,7 @@ class SimDevice:
     def require_life(self, life: int) -> None:
         """Raise `ProcessGone` if the caller mounted the disk before the last crash."""
         if life != self.life:
-            raise ProcessGone("the disk is used by a dead process")
+            raise ProcessGone("a process that has crashed tried to use the disk")
 
     def begin(self, life: int, operation: str, path: str) -> None:
         """Start an operation, and raise if the process is dead or a crash or an error is due."""

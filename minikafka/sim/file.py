@@ -109,7 +109,7 @@ class SimFile:
 
     def unpin(self) -> None:
         """Release one pin."""
-        assert self._pins > 0, "more pins released than taken"
+        assert self._pins > 0, "unpin() was called on a file that is not pinned"
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()

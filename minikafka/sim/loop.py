@@ -220,7 +220,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             if not task.done()
         ]
         names = ", ".join(tasks[:_TASKS_TOLD])
-        return f"seed {self.seed}, {self.now:.3f} s, {len(tasks)} tasks wait: {names}"
+        return f"seed {self.seed}, {self.now:.3f} s, {len(tasks)} tasks are waiting: {names}"
 
     # -- connections ------------------------------------------------------------------------------
 
@@ -256,8 +256,8 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         **_: Any,
     ) -> tuple[asyncio.Transport, asyncio.BaseProtocol]:
         """Connect to `port` on the machine named `host`."""
-        assert host is not None, "a machine's name"
-        assert port is not None, "a port"
+        assert host is not None, "a simulated connection needs a host name"
+        assert port is not None, "a simulated connection needs a port"
         future = self.create_future()
         self.network.connect(self.current, protocol_factory, host, port, future)
         connected: tuple[asyncio.Transport, asyncio.BaseProtocol] = await future

@@ -140,7 +140,7 @@ class Network:
             raise OSError(errno.EADDRNOTAVAIL, f"{host} is not an address of {machine}")
         address = (machine, port or self._free_port())
         if address in self.servers:
-            raise OSError(errno.EADDRINUSE, f"{address} is taken")
+            raise OSError(errno.EADDRINUSE, f"{address} is already in use")
         server = self.servers[address] = SimServer(self, process, factory, address)
         return server
 
@@ -170,7 +170,9 @@ class Network:
                 return  # A machine without power does not respond, so the attempt times out.
             server = self.servers.get((target, port))
             if server is None or not server.serving:
-                refusal = ConnectionRefusedError(errno.ECONNREFUSED, f"{host}:{port} refuses")
+                refusal = ConnectionRefusedError(
+                    errno.ECONNREFUSED, f"{host}:{port} refused the connection"
+                )
                 back.send(CONTROL_BYTES, lambda: fail(refusal))
                 return
             near, far = self._pair(process, server, out, back, (host, port))

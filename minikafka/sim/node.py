@@ -115,7 +115,7 @@ class BrokerNode:
         self.after_crash(power)
 
     async def _run(self) -> None:
-        assert self._stopping is not None, "start"
+        assert self._stopping is not None, "start() must be called first"
         broker = self.broker = Broker(
             self._settings,
             cluster_id=self.cluster_id,
@@ -139,7 +139,7 @@ class BrokerNode:
             await broker.stop()
 
     def _failed(self, error: BaseException | None) -> None:
-        assert isinstance(error, Exception), "a broker fails of something"
+        assert isinstance(error, Exception), "a failed broker must have an exception"
         self.failure = error
         self.loop.note("failed", self.machine.name, str(error))
 

@@ -184,7 +184,9 @@ class Machine:
 
         If `main` raises an exception, the loop's exception handler is called immediately.
         """
-        assert self.process is None or self.process.dead, f"{self.name} runs already"
+        assert self.process is None or self.process.dead, (
+            f"machine {self.name} is already running a process"
+        )
         self.powered = True
         process = self.process = Process(self.loop, self)
         task = process.context.copy().run(lambda: self.loop.create_task(main()))
@@ -201,7 +203,7 @@ class Machine:
 
     def pause(self) -> None:
         """Suspend the process, as SIGSTOP does. The kernel still accepts connections and data."""
-        assert self.process is not None, "nothing runs"
+        assert self.process is not None, "the machine has no process to pause"
         self.loop.note("pause", self.name)
         self.process.stop()
 

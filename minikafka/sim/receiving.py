@@ -79,11 +79,15 @@ class Receiver:
             if isinstance(protocol, asyncio.BufferedProtocol):
                 self._deliver_into_buffer(protocol, item, size)
             else:
-                assert isinstance(protocol, asyncio.Protocol), "one of the two kinds"
+                assert isinstance(protocol, asyncio.Protocol), (
+                    "expected a Protocol or a BufferedProtocol"
+                )
                 self._taken(item, size)
                 protocol.data_received(bytes(item[:size]))
         elif item is None:
-            assert isinstance(protocol, asyncio.Protocol | asyncio.BufferedProtocol), "a stream's"
+            assert isinstance(protocol, asyncio.Protocol | asyncio.BufferedProtocol), (
+                "expected a stream protocol"
+            )
             if not protocol.eof_received():
                 self._transport.close()
         else:

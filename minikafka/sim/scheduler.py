@@ -196,7 +196,10 @@ class Scheduler:
         self.steps += 1
         self._burst += 1
         if self._burst > RUNAWAY_CALLBACKS:
-            raise Runaway(f"{self._burst} callbacks without a pause, the next {handle!r}")
+            raise Runaway(
+                f"{self._burst} callbacks ran without the loop becoming idle. The next is "
+                f"{handle!r}"
+            )
         self.current = process
         try:
             context.run(callback, *handle.args)

@@ -119,7 +119,7 @@ class Sender:
         while self._out and room > 0:
             data, checksum = self._out.popleft()
             if checksum is not None and zlib.crc32(data) != checksum:
-                raise SimulationError("a buffer was changed between write() and its sending")
+                raise SimulationError("a buffer was modified after write() and before it was sent")
             parts.append(data[:room])
             if len(data) > room:
                 rest = data[room:]

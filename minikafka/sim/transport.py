@@ -94,7 +94,11 @@ class SimTransport(asyncio.Transport):
     def fail(self, error: Exception) -> None:
         """Report an exception that the protocol has raised, and reset the connection."""
         self._loop.call_exception_handler(
-            {"message": "a protocol failed", "exception": error, "transport": self}
+            {
+                "message": "a protocol callback raised an exception",
+                "exception": error,
+                "transport": self,
+            }
         )
         if not self._lost:
             self._sender.send_end(reset=True)
@@ -185,5 +189,5 @@ class SimTransport(asyncio.Transport):
         self._protocol = self._sender.protocol = self._receiver.protocol = protocol
 
     def get_protocol(self) -> asyncio.BaseProtocol:
-        assert self._protocol is not None, "made"
+        assert self._protocol is not None, "the connection is not established yet"
         return self._protocol

@@ -1,6 +1,8 @@
-"""`PYTHONPATH=tests python -m long_runs.find_mutants [NAME…]`: how many seeds find each bug?
+"""Search for the planted bugs, and print how many seeds it takes to find each one.
 
-A line for each: the seed, the promise that it broke. 1 if one was not found within its number.
+Run it as `PYTHONPATH=tests python -m long_runs.find_mutants [NAME...]`. Each output line has the
+bug's name, the number of seeds, and the violated guarantee. The exit status is 1 if a bug is not
+found within 300 seeds.
 """
 
 import argparse
@@ -23,10 +25,12 @@ MUTANTS = {
 
 
 def main() -> int:
-    """Look for the bugs named on the command line, or for all."""
+    """Search for the bugs that the command line names, or for all of them."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", help="parts of the names; all by default")
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
+    parser.add_argument(
+        "names", nargs="*", help="search only for bugs whose names contain one of these strings"
+    )
+    parser.add_argument("--first", type=int, default=0, help="the first seed to try (default: 0)")
     options = parser.parse_args()
     logging.basicConfig(level=logging.ERROR, handlers=[logging.NullHandler()])
     missed = 0
@@ -36,7 +40,7 @@ def main() -> int:
         started = time.process_time()
         found = mutant.find(options.first)
         seconds = time.process_time() - started
-        told = f"NOT FOUND in {SEEDS}" if found is None else f"{found[0]:3}: {found[1][:110]}"
+        told = f"NOT FOUND in {SEEDS} seeds" if found is None else f"{found[0]:3}: {found[1][:110]}"
         sys.stdout.write(f"{name:60} {told} ({seconds:.1f} s of CPU)\n")
         sys.stdout.flush()
         missed += found is None

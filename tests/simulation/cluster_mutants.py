@@ -320,7 +320,7 @@ MUTANTS: dict[str, Mutant] = {
     "offsets answered before commit": mutant(answer_commits_at_once),
     "loaded again after a refused write": mutant(
         load_again_after_a_refused_write,
-        "a refused write harms nobody else",
+        "a rejected write affects no other request",
         faults=("refused writes",),
         light=True,
     ),

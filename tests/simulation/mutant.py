@@ -27,7 +27,9 @@ class Mutant(NamedTuple):
             for seed in range(first, first + SEEDS):
                 violations = self.run(seed, until_violated=True).violations
                 for mistake in ("TypeError", "AttributeError"):
-                    assert mistake not in str(violations), f"the patch is outdated: {violations}"
+                    assert mistake not in str(violations), (
+                        f"the mutant's patch no longer fits the code: {violations}"
+                    )
                 for violation in violations:
                     if any(symptom in violation for symptom in self.symptoms):
                         return seed - first + 1, violation

@@ -144,14 +144,16 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "acknowledgement before the append": mutant(acknowledge_before_the_write, faults=KILLS),
     "high watermark before the fsync": mutant(read_before_fsync, "not durable", durability="fsync"),
-    "recovery without CRC": mutant(recover_without_crc, "is damaged", faults=LOSSES_OF_POWER),
+    "recovery without CRC": mutant(
+        recover_without_crc, "contains a corrupt batch", faults=LOSSES_OF_POWER
+    ),
     "rename without directory fsync": mutant(
         forget_directory_fsync, "could undo the creation", durability="fsync"
     ),
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
     "torn tail not cut": mutant(cut_nothing, faults=LOSSES_OF_POWER),
     "missing disk replaced by empty logs": mutant(
-        begin_anew_without_the_disk, "is lost", "and holds", faults=("missing disk",)
+        begin_anew_without_the_disk, ", is lost", "changed from", faults=("missing disk",)
     ),
     "deletion answered before its checkpoint": mutant(
         forget_what_was_deleted, "was deleted, but is back", faults=("kill after deletion",)

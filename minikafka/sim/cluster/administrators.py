@@ -60,8 +60,8 @@ class Administrator(Application):
                     await self._do_something(admin)
                 except BrokerError as error:
                     if error.code not in _EXPECTED and not error.retriable:
-                        sentence = f"an administrator is told {error}"
-                        self._findings.violate("what is asked for is possible", sentence)
+                        sentence = f"an admin request failed unexpectedly: {error}"
+                        self._findings.violate("valid admin requests succeed", sentence)
 
     async def _do_something(self, admin: Admin) -> None:
         draw = self._random()

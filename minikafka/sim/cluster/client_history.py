@@ -13,10 +13,10 @@ from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.partition_checker import PartitionChecker
 
 LOST: Final = "no acknowledged record is lost"
-SERVED: Final = "a served record never disappears or changes"
-ORDER: Final = "records keep their producer's order, each once"
-OFFSETS: Final = "the end of a log is told when it is known"
-CREATED: Final = "what the controller answers is committed"
+SERVED: Final = "a consumed record never disappears or changes"
+ORDER: Final = "records are stored once and in their producer's order"
+OFFSETS: Final = "ListOffsets never returns a stale log end offset"
+CREATED: Final = "the controller confirms only committed changes"
 DELETED: Final = "deleted records stay deleted"
 GROUPS: Final = "committed offsets are never lost"
 
@@ -37,6 +37,9 @@ class Place(NamedTuple):
     topic: str
     partition: int
     offset: int
+
+    def __str__(self) -> str:
+        return f"{self.topic}-{self.partition}@{self.offset}"
 
 
 def name_of(value: bytes) -> str:
@@ -102,11 +105,13 @@ class ClientHistory:
         """Record that a consumer has read `value`, and check it against the committed log."""
         self._note("read", name_of(value), *place)
         if value not in self.sent:
-            self._findings.violate(SERVED, f"{place}: nobody has sent {value[:40]!r}")
+            self._findings.violate(
+                SERVED, f"{place} contains {value[:40]!r}, which no producer sent"
+            )
         before = self.read.get(place, value)
         if not (before == value or self.may_be_lost(before, place)):
             self._findings.violate(
-                SERVED, f"{place} held {name_of(before)} and holds {name_of(value)}"
+                SERVED, f"the record at {place} changed from {name_of(before)} to {name_of(value)}"
             )
         self.read[place] = value
         self._require_committed(SERVED, value, place, "read")
@@ -118,7 +123,7 @@ class ClientHistory:
             return
         found = self._truth.log((topic.topic_id, place.partition)).values.get(place.offset)
         there = "nothing" if found is None else name_of(found)
-        sentence = f"{name_of(value)} is {verb} at {place}, where {there} is committed"
+        sentence = f"{name_of(value)} was {verb} at {place}, but {there} is committed there"
         self._findings.require(found == value, checker, sentence)
 
     def created(self, topic: str) -> None:
@@ -126,7 +131,9 @@ class ClientHistory:
         self.on_topic_created(topic)
         known = topic in self._image.topics
         if not known:
-            self._findings.violate(CREATED, f"{topic} is created, and that is not committed")
+            self._findings.violate(
+                CREATED, f"CreateTopics succeeded before topic {topic} was committed"
+            )
 
     # -- log end offsets --------------------------------------------------------------------------
 
@@ -151,7 +158,10 @@ class ClientHistory:
             return
         log = self._truth.log((topic.topic_id, partition[1]))
         at_least = max((known for of, known in before.items() if of <= epoch), default=0)
-        sentence = f"{partition} ends at {end} in epoch {epoch}, and had ended at {at_least}"
+        sentence = (
+            f"ListOffsets returned {end} for {partition} in epoch {epoch}, below the earlier high "
+            f"watermark {at_least}"
+        )
         self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, sentence)
 
     def delete(self, partition: TopicPartition, before: int) -> None:
@@ -178,7 +188,10 @@ class ClientHistory:
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
                 continue
-            sentence = f"{group} had {offset} of {partition}, and has {found.get(partition)}"
+            sentence = (
+                f"group {group} committed offset {offset} for {partition}, but its offset is now "
+                f"{found.get(partition)}"
+            )
             self._findings.require(found.get(partition, -1) >= offset, GROUPS, sentence)
 
     def _was_at_risk(self, name: str, index: int) -> bool:
@@ -204,9 +217,9 @@ class ClientHistory:
         for place, value in once.items():
             name, sent = name_of(value), self.sent.get(value)
             if sent is None:
-                verdict.violate(ORDER, f"{place}: nobody has sent {name}")
+                verdict.violate(ORDER, f"{place} contains {name}, which no producer sent")
             if sent is not None and sent.idempotent:
-                twice = f"{name} is at {places.get(value)} and at {place}"
+                twice = f"{name} is duplicated at {places.get(value)} and at {place}"
                 verdict.require(value not in places, ORDER, twice)
             places[value] = place
             if self._must_be_gone.get(place) == value:

@@ -152,10 +152,10 @@ class SimCluster:
         except Enough:
             pass
         except SimulationError as end:
-            findings.violate("the scenario ends", f"{type(end).__name__}: {end}")
+            findings.violate("the scenario runs to completion", f"{type(end).__name__}: {end}")
         for node in self.nodes.values():
             for refusal in node.refusals:
-                findings.violate("a broker starts on whatever a crash has left", refusal)
+                findings.violate("a broker can restart after any crash", refusal)
         for error in loop.errors:
             sentence = f"{error['message']}: {error.get('exception')!r}"
             findings.violate(NO_EXCEPTION, sentence)
@@ -191,7 +191,7 @@ class SimCluster:
         deadline = self.loop.time() + at_most_s
         while reason := obstacle():
             if self.loop.time() > deadline:
-                self.findings.violate(AVAILABLE, f"after {at_most_s:g} s {reason}")
+                self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {reason}")
                 return
             await asyncio.sleep(_LOOK_AGAIN_S)
 
@@ -207,7 +207,7 @@ class SimCluster:
                 self.findings.violate(NO_EXCEPTION, f"a client has failed: {error!r}")
         if late:
             waiting = self.loop.waiting()
-            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s {sentence}: {waiting}")
+            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {sentence}: {waiting}")
 
     def who_is_down(self) -> str:
         """Describe the nodes that are starting, stopping or down. Return "" if all are serving."""
@@ -216,7 +216,7 @@ class SimCluster:
 
     def _who_is_stopping(self) -> str:
         stopping = [node_id for node_id, node in self.nodes.items() if node.is_stopping]
-        return f"the clean stop of {stopping} has not ended" if stopping else ""
+        return f"nodes {stopping} are still shutting down" if stopping else ""
 
     def what_is_missing(self) -> str:
         """Describe up to three fenced brokers or unhealthy partitions, or return "" if there are
@@ -226,7 +226,7 @@ class SimCluster:
         """
         image = self.metadata.image
         lacking = [
-            f"{topic.name}-{index} is {partition}"
+            f"{topic.name}-{index} has not recovered: {partition}"
             for topic, index, partition in image.partitions()
             if partition.leader < 0
             or sorted(partition.isr) != sorted(partition.replicas)
@@ -246,8 +246,13 @@ class SimCluster:
                 name = f"{partition.topic}-{partition.index}"
                 ends.setdefault(name, {})[node_id] = at
                 if at[1] < safe:
-                    behind.append(f"{name} at node {node_id} is at {at}, committed {safe}")
+                    behind.append(
+                        f"{name} on node {node_id} has (log end, high watermark) {at}, but "
+                        f"records up to offset {safe} are committed"
+                    )
         for name, found in ends.items():
             if len({end for at in found.values() for end in at}) > 1:
-                behind.append(f"{name} has other (ends, high watermarks): {found}")
+                behind.append(
+                    f"the replicas of {name} differ in (log end, high watermark): {found}"
+                )
         return "; ".join(behind[:3])

@@ -23,9 +23,14 @@ def watch_refused_writes(findings: Findings) -> Iterator[None]:
             findings.reach("write to a coordinator refused")
             told = {id(waiter) for waiter, _ in decision.answers}
             lost = waiting - told - {id(waiter) for waiter in self._shard.waiters()}
-            sentence = f"{self.name}: {len(lost)} others were sent away, {self.unavailable}"
+            sentence = (
+                f"{self.name} dropped {len(lost)} unrelated requests, and now answers requests "
+                f"with error {self.unavailable}"
+            )
             findings.require(
-                not lost and self.unavailable is None, "a refused write harms nobody else", sentence
+                not lost and self.unavailable is None,
+                "a rejected write affects no other request",
+                sentence,
             )
         return is_written
 

@@ -103,7 +103,10 @@ class LostDisksScenario:
             await asyncio.sleep(_MEETING_S)
             for node_id in self._survivors:
                 known, kept = self._known_topics(node_id), self._partitions(node_id)
-                sentence = f"node {node_id} serves {known} and has the folders {kept}"
+                sentence = (
+                    f"node {node_id} changed its topics to {known} or its partition directories "
+                    f"to {kept}"
+                )
                 is_loyal = known in (None, self._topics) and kept == folders[node_id]
                 self._findings.require(is_loyal, KEPT, sentence)
             self._require_conflict()
@@ -121,11 +124,17 @@ class LostDisksScenario:
             and node.disk.mount().exists(f"{DIRECTORY}/{CONFLICT_FILE}")
         }
         is_told = any(stopped.keys() >= set(side) for side in (self._survivors, self._victims))
-        self._findings.require(is_told, KEPT, f"only {sorted(stopped)} have stopped and said why")
+        self._findings.require(
+            is_told,
+            KEPT,
+            f"only nodes {sorted(stopped)} stopped and reported the metadata conflict",
+        )
         for node_id, text in stopped.items():
             self._nodes[node_id].refusals.clear()
             is_named = node_id in self._victims or min(self._topics) in text
-            self._findings.require(is_named, KEPT, f"node {node_id} does not name its topics")
+            self._findings.require(
+                is_named, KEPT, f"the error message of node {node_id} does not list its topics"
+            )
             for branch, words in _EVIDENCE.items():
                 if words in text:
                     self._findings.reach(branch)
@@ -181,7 +190,7 @@ class LostDisksScenario:
 
         if brokers:
             task = self._cluster.loop.machine(f"{prefix} creator").start(create)
-            await self._cluster.within(SETTLES_S, [task], "the topics are not created")
+            await self._cluster.within(SETTLES_S, [task], "the topics have not been created")
         await asyncio.sleep(0.5 + 3 * self._random())
         return set(names)
 
@@ -212,7 +221,11 @@ class LostDisksScenario:
     async def _until_known(self, node_ids: Collection[int]) -> None:
         def who_differs() -> str:
             known = {node_id: self._known_topics(node_id) for node_id in node_ids}
-            return "" if all(each == self._topics for each in known.values()) else f"{known}"
+            return (
+                ""
+                if all(each == self._topics for each in known.values())
+                else f"the nodes do not all have the original topics: {known}"
+            )
 
         await self._cluster.until(SETTLES_S, who_differs)
 

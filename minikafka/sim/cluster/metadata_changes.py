@@ -62,7 +62,7 @@ class MetadataChangeChecker:
             self._findings.reach("broker fenced")
         if now[2] and not before[2]:
             self._findings.reach("controlled shutdown")
-            self._findings.tell(f"broker {broker_id} is about to stop")
+            self._findings.tell(f"broker {broker_id} begins a controlled shutdown")
 
     def _changed(
         self,
@@ -90,7 +90,10 @@ class MetadataChangeChecker:
         if after.leader != NO_LEADER and (after.leader == before.leader or reported):
             self._joined(image, name, set(after.isr) - set(before.isr))
         if after.leader != NO_LEADER and after.leader not in after.isr:
-            sentence = f"{after.leader} leads {name[0]}-{name[1]}, the ISR is {after.isr}"
+            sentence = (
+                f"broker {after.leader} leads {name[0]}-{name[1]}, but is not in the ISR "
+                f"{after.isr}"
+            )
             self._findings.violate(_FROM_THE_ISR, sentence)
         if after.leader == before.leader:
             return
@@ -127,7 +130,10 @@ class MetadataChangeChecker:
         elif last_known:
             self._findings.reach("last known leader elected")
         else:
-            sentence = f"{after.leader} leads {name[0]}-{name[1]}, it was not in {before}"
+            sentence = (
+                f"broker {after.leader} was elected leader of {name[0]}-{name[1]}, but was in "
+                f"neither the ISR nor the ELR of {before}"
+            )
             self._findings.violate(_FROM_THE_ISR, sentence)
 
 

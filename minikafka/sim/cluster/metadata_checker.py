@@ -73,9 +73,12 @@ class MetadataChecker:
         # Only earlier epochs count, because a node that was paused during its election may become
         # leader after its successors.
         end = max((end for of, end in self._committed_in.items() if of < epoch), default=0)
-        sentence = f"node {node_id} has {log_end_offset}, committed before epoch {epoch} are {end}"
+        sentence = (
+            f"the log of node {node_id} ends at offset {log_end_offset}, but the high watermark "
+            f"was {end} before epoch {epoch}"
+        )
         self._findings.require(
-            log_end_offset >= end, "who leads has all that is committed", sentence
+            log_end_offset >= end, "the quorum leader has all committed records", sentence
         )
 
     def leader_committed(self, epoch: int, end_offset: int) -> None:
@@ -88,8 +91,13 @@ class MetadataChecker:
             (k for k in reversed(self._batches.values()) if k.next_offset == end_offset), None
         )
         if last is not None and last.epoch != epoch:
-            sentence = f"in epoch {epoch} up to {end_offset}, the last batch is of {last.epoch}"
-            self._findings.violate("a leader commits with an entry of its own", sentence)
+            sentence = (
+                f"the leader of epoch {epoch} committed up to offset {end_offset}, but the last "
+                f"committed batch is from epoch {last.epoch}"
+            )
+            self._findings.violate(
+                "a quorum leader commits only with a record of its epoch", sentence
+            )
 
     def began(self, node_id: int) -> None:
         """Start reading a node's log from the beginning, because a new process has started
@@ -114,8 +122,8 @@ class MetadataChecker:
                 self._commit(node_id, batch, found)
             elif known != found:
                 sentence = (
-                    f"node {node_id} has committed another batch at offset {header.base_offset} "
-                    f"of the metadata log ({found}, elsewhere {known})"
+                    f"node {node_id} committed a different batch at offset {header.base_offset} "
+                    f"of the metadata log ({found}, but other nodes have {known})"
                 )
                 self._findings.violate("committed metadata never diverges", sentence)
 
@@ -130,15 +138,20 @@ class MetadataChecker:
         safe = [voter for voter in self._voters if self._surely_has(voter, batch)]
         if len(safe) * 2 <= len(self._voters):
             sentence = (
-                f"node {node_id} says that offset {known.next_offset - 1} is committed, and a loss "
-                f"of power leaves it on {safe} alone"
+                f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
+                f"durable only on voters {safe}"
             )
             self._findings.violate("committed metadata is durable", sentence)
         try:
             self._replay(batch)
         except AssertionError as error:
-            sentence = f"node {node_id} has committed offset {known.next_offset - 1}: {error}"
-            self._findings.violate("what is committed fits what was committed before", sentence)
+            sentence = (
+                f"node {node_id} committed offset {known.next_offset - 1}, which cannot be "
+                f"replayed: {error}"
+            )
+            self._findings.violate(
+                "committed metadata is consistent with earlier records", sentence
+            )
 
     def _surely_has(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk

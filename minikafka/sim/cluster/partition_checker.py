@@ -237,9 +237,9 @@ class PartitionChecker:
                 # lost.
                 return
             sentence = (
-                f"node {node_id} has committed another batch at {name} offset "
+                f"node {node_id} committed a different batch at {name} offset "
                 f"{header.base_offset} (epoch {header.partition_leader_epoch}, "
-                f"elsewhere {None if known is None else known.epoch})"
+                f"but other nodes have epoch {None if known is None else known.epoch})"
             )
             self._findings.violate(_AGREE, sentence)
             return
@@ -270,10 +270,11 @@ class PartitionChecker:
             ):
                 continue
             sentence = (
-                f"node {node_id} has committed {name} up to {batch.header.next_offset}, and "
-                f"{member} of the ISR {image.isr} does not {'surely ' if durable else ''}hold it"
+                f"node {node_id} committed {name} up to offset {batch.header.next_offset}, but "
+                f"broker {member} of the ISR {image.isr} has not "
+                f"{'flushed' if durable else 'stored'} the last batch"
             )
-            self._findings.violate("the ISR holds what is committed", sentence)
+            self._findings.violate("every ISR member has all committed records", sentence)
         least = min(int(configs.get("min.insync.replicas", "1")), len(image.replicas))
         if 1 < least > len(image.isr) and not self.log(key).was_at_risk:
             self._require_company(name, batch, image)
@@ -293,9 +294,12 @@ class PartitionChecker:
             if self._unclean_shutdowns.has_lost_power(broker)
             or holds(*self._files(broker, name), batch, surely=False)
         ]
-        sentence = f"{name} offset {batch.header.base_offset}: {holders} of {image.replicas}"
+        sentence = (
+            f"offset {batch.header.base_offset} of {name} is committed, but only brokers "
+            f"{holders} of the replicas {image.replicas} have it"
+        )
         self._findings.require(
-            len(holders) > 1, "nobody commits alone below min.insync.replicas", sentence
+            len(holders) > 1, "no leader commits alone below min.insync.replicas", sentence
         )
 
     def joined(self, key: TopicIdPartition, name: str, member: int) -> None:
@@ -306,8 +310,13 @@ class PartitionChecker:
             self.log(key).safe_end,
             log_end(*self._files(member, name)),
         )
-        sentence = f"{member} joins that of {name} with {end}, committed are {safe_end}"
-        self._findings.require(end >= safe_end, "the ISR holds what is committed", sentence)
+        sentence = (
+            f"broker {member} joined the ISR of {name} with log end offset {end}, but records up "
+            f"to offset {safe_end} are committed"
+        )
+        self._findings.require(
+            end >= safe_end, "every ISR member has all committed records", sentence
+        )
 
     def taken_over(self, key: TopicIdPartition, name: str, leader: int) -> None:
         """Handle an unclean election by marking the records that the new leader may lose.

@@ -53,14 +53,14 @@ class ClusterScenario:
         early = loop.stream("early").random() < 0.2
         creating = self._start(self._make(Creator, "creator"))
         if not early:
-            await cluster.within(SETTLES_S, [creating], "the topics are not created")
+            await cluster.within(SETTLES_S, [creating], "the topics have not been created")
         storm = loop.create_task(cluster.fault_injector.run(schedule))
         tasks = [self._start(app) for app in applications]
         await storm
         loop.note("calm")
         for app in applications:
             app.stop()
-        await cluster.within(SETTLES_S, [creating, *tasks], "clients cannot go on")
+        await cluster.within(SETTLES_S, [creating, *tasks], "some clients have not finished")
         await cluster.recover()
         if self._single_broker is not None:
             self._single_broker.crash_before_final_check()

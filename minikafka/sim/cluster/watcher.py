@@ -18,7 +18,7 @@ from minikafka.sim.cluster.partition_checker import PartitionChecker, partition_
 from minikafka.sim.node import BrokerNode
 from minikafka.sim.process import Process
 
-_HW: Final = "high watermarks"
+_HW: Final = "the high watermark never exceeds the log end offset"
 
 
 class _Seen(NamedTuple):
@@ -111,7 +111,7 @@ class Watcher:
                 self._findings.tell(f"controller {node_id} leads the quorum in epoch {epoch}")
             elif life.leads:
                 self._findings.reach("quorum leader resigned or was deposed")
-                self._findings.tell(f"controller {node_id} does not lead the quorum any more")
+                self._findings.tell(f"controller {node_id} no longer leads the quorum")
             life.leads, life.epoch = leads, epoch
         if raft.high_watermark > life.committed:
             life.committed = raft.high_watermark
@@ -121,9 +121,12 @@ class Watcher:
         end = quorum.log_end_offset
         if end < life.metadata_end:
             self._findings.reach("metadata log cut")
-            self._findings.tell(f"node {node_id} cuts its metadata log to {end}")
+            self._findings.tell(f"node {node_id} truncates its metadata log to offset {end}")
             if end < life.committed:
-                sentence = f"node {node_id} cut committed metadata: {end}, below {life.committed}"
+                sentence = (
+                    f"node {node_id} truncated its metadata log to offset {end}, below its high "
+                    f"watermark {life.committed}"
+                )
                 self._findings.violate("committed metadata never diverges", sentence)
         life.metadata_end = end
 
@@ -141,14 +144,17 @@ class Watcher:
         if before is not None and now.log_end_offset < before.log_end_offset:
             self._partitions.cut(node_id, key, now.log_end_offset)
             self._findings.reach("follower cut its log")
-            sentence = f"node {node_id} cuts {name} from {before.log_end_offset} to"
+            sentence = f"node {node_id} truncates {name} from {before.log_end_offset} to"
             self._findings.tell(f"{sentence} {now.log_end_offset}")
         if before is not None and now.log_start_offset > before.log_end_offset:
             self._findings.reach("follower began behind the log's start")
         leads_anew = now.is_leader and before is not None and before[3:] != now[3:]
         if now.high_watermark > now.log_end_offset:
-            sentence = f"node {node_id}: {name} {now.high_watermark}, end {now.log_end_offset}"
-            self._findings.violate(_HW, sentence + ": beyond the end of the log")
+            sentence = (
+                f"{name} on node {node_id} has high watermark {now.high_watermark} and log end "
+                f"offset {now.log_end_offset}"
+            )
+            self._findings.violate(_HW, sentence)
         elif before is not None and (now.high_watermark > before.high_watermark or leads_anew):
             # Only a high watermark that has moved is checked. A follower's checkpointed value
             # proves nothing: the records below it may predate an unclean election, and the first

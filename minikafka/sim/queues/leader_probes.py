@@ -56,7 +56,7 @@ def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
         try:
             original(led, member_id, batches, answer)
         except KafkaError as error:
-            findings.tell(f"refused: {error}")
+            findings.tell(f"the leader rejects the acknowledgement: {error}")
             findings.reach("stale acknowledgement refused")
             raise
         checker.applied(leader, member_id, types)

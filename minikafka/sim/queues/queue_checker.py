@@ -22,10 +22,10 @@ from minikafka.sim.queues.parameters import JOBS, LOCK_S, WorkloadParameters
 from minikafka.sim.transactions.log_records import coordinator_records, is_commit_marker
 
 NONE_SKIPPED: Final = "a record is delivered until it is accepted, archived or deleted"
-NOT_AGAIN: Final = "no record comes again once its acceptance was answered"
+NOT_AGAIN: Final = "no record is redelivered after its acceptance was confirmed"
 ONE_HOLDER: Final = "no two workers hold a record's lock"
-LIMITED: Final = "no record is delivered beyond its limit"
-GENUINE: Final = "a worker gets the log's records, with read_committed only committed ones"
+LIMITED: Final = "delivery counts increase and stay within the delivery limit"
+GENUINE: Final = "workers receive the log's records, and only committed ones with read_committed"
 
 _EARLY_S: Final = 0.005
 """The tolerance for locks that expire early. Leaders count whole milliseconds, and read the clock
@@ -126,7 +126,7 @@ class QueueChecker:
         """Describe the partitions whose stored start offset is below the log end, or return ""."""
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
-            f"{JOBS}-{index} is finished up to {start} of {self.log(index).end_offset}"
+            f"{JOBS}-{index} is finished only up to offset {start} of {self.log(index).end_offset}"
             for index, start in starts.items()
             if start < self.log(index).end_offset
         )
@@ -170,7 +170,10 @@ class QueueChecker:
 
     def _judge_delivery(self, current: _Pass, offset: int, lock: _Lock) -> None:
         findings, leader, count = self._findings, lock.leader, lock.delivery_count
-        told = f"{lock.member_id} gets {JOBS}-{leader.partition}@{offset}, delivery {count}"
+        told = (
+            f"{lock.member_id} received {JOBS}-{leader.partition}@{offset} with delivery count "
+            f"{count}"
+        )
         # A deposed leader cannot know the acknowledgements that its successor has received.
         if current.answered.get(offset, leader.leader_epoch + 1) <= leader.leader_epoch:
             findings.violate(NOT_AGAIN, told)
@@ -178,8 +181,10 @@ class QueueChecker:
         for before in current.locks[offset].values():
             is_held = before.ends_s - _EARLY_S > self._cluster.loop.now
             if before.leader == leader:
-                findings.require(not is_held, ONE_HOLDER, f"{told}; {before.member_id} has it")
-                sentence = f"{told} after {before.delivery_count}"
+                findings.require(
+                    not is_held, ONE_HOLDER, f"{told} while {before.member_id} held the lock"
+                )
+                sentence = f"{told}, but the previous count was {before.delivery_count}"
                 findings.require(count > before.delivery_count, LIMITED, sentence)
                 if before.ends_s:
                     findings.reach("lock ended")
@@ -201,7 +206,8 @@ class QueueChecker:
                     self._findings.require(
                         offset < self.log(leader.partition).deleted_end,
                         NONE_SKIPPED,
-                        f"{member_id} finishes {JOBS}-{leader.partition}@{offset} unseen",
+                        f"{member_id} acknowledged {JOBS}-{leader.partition}@{offset}, which no "
+                        "application has received",
                     )
 
     def applied(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
@@ -247,7 +253,7 @@ class QueueChecker:
         if self._workload.read_committed:
             is_open = any(offset in offsets for offsets in partition.undecided.values())
             is_genuine &= not is_open and offset not in partition.aborted
-        sentence = f"{JOBS}-{index}@{offset} is {value!r}"
+        sentence = f"a worker received {value!r} for {JOBS}-{index}@{offset}"
         self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, sentence)
 
     def committed(self, accepted: Iterable[tuple[int, int]]) -> None:
@@ -256,7 +262,10 @@ class QueueChecker:
         """
         self._findings.reach("SDK committed")
         for index, offset in accepted:
-            sentence = f"the SDK has committed {JOBS}-{index}@{offset}, and no leader"
+            sentence = (
+                f"the SDK reported {JOBS}-{index}@{offset} as committed, but no leader has "
+                "confirmed it"
+            )
             self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, sentence)
 
     def altering(self, index: int, start_offset: int) -> None:

@@ -59,7 +59,7 @@ async def _run(stage: Stage, schedule: list[Fault]) -> None:
     await cluster.until(SETTLES_S, stage.queue.what_is_unfinished)
     await cluster.until(SETTLES_S, stage.tasks.what_is_unsettled)
     stage.is_over = True
-    await cluster.within(SETTLES_S, clients, "clients cannot end")
+    await cluster.within(SETTLES_S, clients, "some clients have not exited")
     states = cluster.metadata.image.topics.get(SHARE_GROUP_STATE_TOPIC)
     if states is not None and cluster.partitions.log((states.topic_id, 0)).deleted_end:
         cluster.findings.reach("state log pruned")

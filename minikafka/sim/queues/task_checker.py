@@ -16,7 +16,7 @@ from minikafka.sim.queues.parameters import EVENTS_PARTITIONS, JOBS, WorkloadPar
 from minikafka.sim.transactions.log_records import coordinator_records
 
 ONE_ACTIVE: Final = "a task has one active owner"
-ONCE_IN_A_PROCESS: Final = "no process has a task twice, in whatever roles"
+ONCE_IN_A_PROCESS: Final = "no process has the same task twice, whether active or standby"
 
 STATEFUL, STATELESS = "0", "1"
 
@@ -65,7 +65,7 @@ class TaskChecker:
     def runs(self, member_id: str, tasks: list[Task]) -> None:
         """Record the tasks that a member is running now, and check for conflicts."""
         self._running[member_id] = tasks
-        self._judge("members run", self._of_members())
+        self._judge("the members are running", self._of_members())
         for task in tasks:
             if task.role == STANDBY:
                 self._findings.reach("standby assigned")
@@ -102,7 +102,12 @@ class TaskChecker:
         ]
         found = [task for tasks in running.values() for task in tasks]
         is_settled = sorted(found) == sorted(wanted) and len(running) == len(workload.threads)
-        return "" if is_settled else f"the threads run {running}, and have {self._written}"
+        return (
+            ""
+            if is_settled
+            else f"the assignment has not converged: the threads run {running}, and the log has "
+            f"{self._written}"
+        )
 
     def _of_members(self) -> dict[str, list[Task]]:
         return {member_id: self._running.get(member_id, []) for member_id in self._written}

@@ -22,8 +22,8 @@ from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.cluster import SimCluster
 
-WITHOUT_THE_RIGHT: Final = "nothing is done without the right"
-WITH_THE_RIGHT: Final = "who has the right is not refused"
+WITHOUT_THE_RIGHT: Final = "no request succeeds without permission"
+WITH_THE_RIGHT: Final = "no permitted request is denied"
 
 
 class Attempt(NamedTuple):
@@ -81,7 +81,9 @@ class RightsChecker:
         for value in values:
             attempt = self.sent[value]
             is_right = value not in self.refused and True in self._verdicts(attempt)
-            self._cluster.findings.require(is_right, WITHOUT_THE_RIGHT, f"{attempt} is in the log")
+            self._cluster.findings.require(
+                is_right, WITHOUT_THE_RIGHT, f"the record of {attempt} is in the log"
+            )
 
     def _verdicts(self, attempt: Attempt) -> set[bool]:
         verdicts = set()

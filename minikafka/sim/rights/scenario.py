@@ -34,13 +34,13 @@ async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault
     cluster.connect([client.name for client in clients])
     await cluster.start(_STAGGER_S)
     creating = loop.machine(creator.name).start(creator.create_topics)
-    await cluster.within(SETTLES_S, [creating], "the topics are not created")
+    await cluster.within(SETTLES_S, [creating], "the topics have not been created")
     tasks = [loop.machine(client.name).start(client.run) for client in clients]
     await cluster.fault_injector.run(schedule)
     await cluster.recover()
     for client in clients:
         client.stop()
-    await cluster.within(SETTLES_S, tasks, "clients cannot go on")
+    await cluster.within(SETTLES_S, tasks, "some clients have not finished")
 
     async def compare() -> None:
         for topic in TOPICS:

@@ -163,7 +163,9 @@ def _without_aborted(data: PartitionData, offset: int) -> Fetched:
     aborting: set[int] = set()
     values: dict[int, str] = {}
     records = data.records or b""
-    assert isinstance(records, bytes | bytearray | memoryview), "decoded from a response"
+    assert isinstance(records, bytes | bytearray | memoryview), (
+        "a decoded response must hold its records as bytes"
+    )
     for position, header in walk(records):
         while aborted and aborted[0][0] <= header.last_offset:
             aborting.add(aborted.pop(0)[1])

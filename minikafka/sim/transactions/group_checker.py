@@ -18,7 +18,7 @@ from minikafka.sim.transactions.consumer import GroupMember
 from minikafka.sim.transactions.log_records import coordinator_records, indexes_of, is_commit_marker
 
 ONE_OWNER: Final = "no partition has two owners"
-OFFSETS: Final = "no committed offset goes back"
+OFFSETS: Final = "no committed offset decreases"
 EXACTLY_ONCE: Final = "each input record is processed exactly once"
 STABLE: Final = "no offset is returned while a newer one is pending"
 FENCED: Final = "a removed member commits no offsets"
@@ -54,7 +54,9 @@ class GroupChecker:
             last = owners[max(owners)] if owners else member
             if _identity(other) != _identity(member):
                 names = f"{other.member_id} and {member.member_id}"
-                self._findings.violate(ONE_OWNER, f"{names} own {index} in epoch {member.epoch}")
+                self._findings.violate(
+                    ONE_OWNER, f"{names} both own partition {index} in epoch {member.epoch}"
+                )
             elif other is not member:
                 self._findings.reach("static member returned")
             elif last is not member:
@@ -90,11 +92,15 @@ class GroupChecker:
         `lowest` and `pending` are the results of `lowest_offset` and `pending` from before the
         request.
         """
-        sentence = f"partition {index} is at {offset}"
+        sentence = f"OffsetFetch returned offset {offset} for partition {index}"
         self._findings.require(not pending & self.pending(index), STABLE, sentence)
-        self._findings.require(offset >= lowest, OFFSETS, f"{sentence} after {lowest}")
         self._findings.require(
-            offset <= self.offsets[index], EXACTLY_ONCE, f"{sentence}, which is not committed"
+            offset >= lowest, OFFSETS, f"{sentence} after offset {lowest} was committed"
+        )
+        self._findings.require(
+            offset <= self.offsets[index],
+            EXACTLY_ONCE,
+            f"{sentence}, but that offset is not committed",
         )
 
     # -- committed batches ------------------------------------------------------------------------
@@ -116,7 +122,11 @@ class GroupChecker:
             if header.is_transactional:
                 self._pending[header.producer_id][value.metadata] = key.partition, value.offset
                 member_id = self._committers[value.metadata]
-                self._findings.require(member_id in self._held, FENCED, f"{member_id} does")
+                self._findings.require(
+                    member_id in self._held,
+                    FENCED,
+                    f"{member_id} committed an offset after its removal",
+                )
             elif isinstance(key, ConsumerGroupCurrentMemberAssignmentKey):
                 self._assignment_changed(key.member_id, value)
         held = [index for indexes in self._held.values() for index in indexes]
@@ -127,7 +137,10 @@ class GroupChecker:
         before, self.offsets[index] = self.offsets[index], offset
         if offset != before + 1:
             guarantee = OFFSETS if offset < before else EXACTLY_ONCE
-            self._findings.violate(guarantee, f"partition {index} goes from {before} to {offset}")
+            self._findings.violate(
+                guarantee,
+                f"the committed offset of partition {index} went from {before} to {offset}",
+            )
 
     def _assignment_changed(self, member_id: str, value: Any) -> None:
         if value is None:

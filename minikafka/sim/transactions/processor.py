@@ -313,7 +313,7 @@ class Processor:
         self._findings.require(
             code in expected,
             "clients get only errors they can handle",
-            f"{self._name}: {code.name}",
+            f"{self._name} received the unexpected error {code.name}",
         )
 
     def _tell(self, sentence: str) -> None:

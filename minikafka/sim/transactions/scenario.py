@@ -83,7 +83,7 @@ class TransactionScenario:
             asyncio.sleep(cluster.parameters.faults_for_s),
         )
         service.is_calm = True
-        await cluster.within(SETTLES_S, service.tasks, "clients cannot go on")
+        await cluster.within(SETTLES_S, service.tasks, "some clients have not finished")
         settling = loop.machine("members").start(self._settle_group)
         await cluster.within(SETTLES_S, [settling], "the group has unassigned partitions")
         await cluster.until(SETTLES_S, self._stable_offsets.what_is_unstable)

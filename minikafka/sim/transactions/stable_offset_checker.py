@@ -37,7 +37,9 @@ class StableOffsetChecker:
     def what_is_unstable(self) -> str:
         """Describe the partitions that have open transactions, or return "" if there are none."""
         return ", ".join(
-            f"{name} is unstable" for name, batches in self._unstable.items() if batches
+            f"{name} still has an open transaction"
+            for name, batches in self._unstable.items()
+            if batches
         )
 
     async def run(self) -> None:

@@ -24,9 +24,9 @@ from minikafka.sim.transactions.consumer import Fetched
 from minikafka.sim.transactions.log_records import coordinator_records, is_commit_marker, values_of
 from minikafka.sim.transactions.producer import TransactionalProducer
 
-ATOMIC: Final = "a transaction is seen whole or not at all"
+ATOMIC: Final = "a transaction is visible completely or not at all"
 FENCED: Final = "a fenced producer commits nothing"
-UNDISTURBED: Final = "a v2 transaction fails only if its epoch is over"
+UNDISTURBED: Final = "a v2 transaction fails only if its producer epoch is outdated"
 REMEMBERED: Final = "a transactional id keeps its producer id"
 ISOLATED: Final = "read_committed returns exactly the committed records"
 
@@ -123,7 +123,10 @@ class TransactionChecker:
             producer.epoch,
         )
         if producer.version == 2 and is_current:
-            self._findings.violate(UNDISTURBED, f"{producer.transactional_id} gets {code.name}")
+            self._findings.violate(
+                UNDISTURBED,
+                f"{producer.transactional_id} received {code.name} in its current epoch",
+            )
 
     def read(self, partition: str, offset: int, fetched: Fetched) -> None:
         """Check the records that a read_committed consumer has fetched from `offset`."""
@@ -131,11 +134,17 @@ class TransactionChecker:
         for at in range(offset, max(fetched.next_offset, response.last_stable_offset)):
             write = log.get(at)
             if write is not None and write.is_committed is None:
-                self._findings.violate(ISOLATED, f"{partition}@{at} is open and counts as stable")
+                self._findings.violate(
+                    ISOLATED,
+                    f"{partition}@{at} is in an open transaction but below the last stable offset",
+                )
         passed = {at: write for at, write in log.items() if offset <= at < fetched.next_offset}
         expected = {at: write.value for at, write in passed.items() if write.is_committed}
         if fetched.values != expected:
-            self._findings.violate(ISOLATED, f"{partition}: {fetched.values}, not {expected}")
+            self._findings.violate(
+                ISOLATED,
+                f"a fetch from {partition} returned {fetched.values} instead of {expected}",
+            )
         if len(expected) < len(passed):
             self._findings.reach("reader skipped aborted records")
         if response.last_stable_offset < response.high_watermark:
@@ -181,7 +190,11 @@ class TransactionChecker:
         self._committed.add(value)
         if not transaction.ended_by_stray:
             sentence = f"{value} (v{transaction.version}) is committed in {partition}"
-            require(bool(transaction.wants_commit), ATOMIC, f"{sentence} without a request")
+            require(
+                bool(transaction.wants_commit),
+                ATOMIC,
+                f"{sentence} although its producer requested no commit",
+            )
             require(not transaction.is_fenced, FENCED, sentence)
 
     def _state_changed(
@@ -197,7 +210,7 @@ class TransactionChecker:
                 reach("coordinator changed between prepare and complete")
         if before.producer_id != value.producer_id:
             reach("producer epoch exhausted")
-            sentence = f"{transactional_id} gets a new one in epoch {before.producer_epoch}"
+            sentence = f"{transactional_id} got a new producer id in epoch {before.producer_epoch}"
             self._findings.require(before.producer_epoch >= LAST_USABLE_EPOCH, REMEMBERED, sentence)
         age_ms = value.transaction_last_update_timestamp_ms - value.transaction_start_timestamp_ms
         if state is TransactionState.PREPARE_ABORT and age_ms > value.transaction_timeout_ms:
@@ -233,7 +246,10 @@ class TransactionChecker:
                 continue
             committed = [value for value in each.writes if value in self._committed]
             if committed or (each.is_acknowledged and each.wants_commit):
-                sentence = f"of {each.writes} (v{each.version}) only {committed} are committed"
+                sentence = (
+                    f"a v{each.version} transaction wrote {each.writes}, but only {committed} are "
+                    "committed"
+                )
                 self._findings.require(committed == each.writes, ATOMIC, sentence)
             if each.is_acknowledged:
                 outcome = "committed" if each.wants_commit else "aborted"

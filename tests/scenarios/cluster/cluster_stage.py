@@ -270,8 +270,12 @@ class Stage:
         leaders = self._world.metadata.leaders
         before, self._controller_was = self._controller_was, max(leaders.items())
         if before is None:
-            return ["[there is one]"]
-        return ["[the same]" if before == self._controller_was else "[another one]"]
+            return ["[a controller is active]"]
+        return [
+            "[the controller is unchanged]"
+            if before == self._controller_was
+            else "[a new controller is active]"
+        ]
 
     # -- how things stand -------------------------------------------------------------------------
 
@@ -314,7 +318,7 @@ def _subject(what: str) -> str:
     """A partition, `broker N`, `node N` (a log that is cut goes with its partition) or what begins
     the sentence."""
     words = what.split()
-    if words[0] == "node" and words[2] == "cuts":
+    if words[0] == "node" and words[2] == "truncates":
         return f"{words[3]}:"
     return f"{words[0]} {words[1]}" if words[0] == "broker" else words[0]
 
