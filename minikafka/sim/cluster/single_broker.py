@@ -6,6 +6,7 @@ A single broker has no replica to fall back on, so its guarantees depend on its 
 import asyncio
 from typing import Final, Literal
 
+from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.sim.cluster.client_history import ClientHistory, Place, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
 from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
@@ -61,7 +62,11 @@ def adapt_parameters(parameters: ClusterParameters, durability: Durability) -> C
         settings["log.dirs"] = f"{LOG_DIR},{SECOND_LOG_DIR}"
     return parameters._replace(
         settings=settings,
-        topics=tuple(topic._replace(durable=durability == "fsync") for topic in parameters.topics),
+        # The checkers excuse every loss at an unclean election, so the topics allow none.
+        topics=tuple(
+            topic._replace(durable=durability == "fsync", unclean=False)
+            for topic in parameters.topics
+        ),
         faults_for_s=parameters.faults_for_s / 4,
         longest_fault_s=3.0,
         restart_s=min(parameters.restart_s, 0.5),
@@ -123,8 +128,11 @@ class SingleBroker:
         async with self._disk_swap:
             await self._kill_when_running()
             mount = self._node.disk.mount()
+            # If the disk has no partition, the broker rightly formats the empty mount point and uses
+            # it. Mounting the disk over those files would then destroy them.
+            leaves_mount_point = random() < _MOUNT_POINT_SHARE and self._is_second_disk_in_use()
             mount.rename(SECOND_LOG_DIR, _UNMOUNTED)
-            if random() < _MOUNT_POINT_SHARE:
+            if leaves_mount_point:
                 mount.mkdir(SECOND_LOG_DIR)
             mount.fsync_dir_now("/")
             for _ in range(1 + int(random() * 2)):
@@ -137,6 +145,16 @@ class SingleBroker:
                 mount.rename(SECOND_LOG_DIR, f"/hidden-{self._fault_count}")
             mount.rename(_UNMOUNTED, SECOND_LOG_DIR)
             mount.fsync_dir_now("/")
+
+    def _is_second_disk_in_use(self) -> bool:
+        """Return whether the metadata assigns a partition of the workload to the second disk."""
+        meta = self._node.disk.mount().read_bytes(f"{SECOND_LOG_DIR}/{META_PROPERTIES}")
+        directory_id = MetaProperties.decode(meta).directory_id
+        names = {topic.name for topic in self._cluster.parameters.topics}
+        return any(
+            topic.name in names and directory_id in partition.directories
+            for topic, _, partition in self._cluster.metadata.image.partitions()
+        )
 
     async def _kill_when_running(self) -> None:
         while self._node.down.is_set():  # noqa: ASYNC110 -- no event signals a start
