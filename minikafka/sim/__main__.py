@@ -18,7 +18,7 @@ from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.findings import BRANCHES
 from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
-from minikafka.sim.cluster.shrink import shrink
+from minikafka.sim.cluster.schedule import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
 from minikafka.sim.queues import parameters as queues
 from minikafka.sim.queues.scenario import run_queues
@@ -36,18 +36,18 @@ _BRANCHES = {
     RIGHTS: rights.BRANCHES,
     DISKS: lost_disks.BRANCHES,
 }
-_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.MISHAPS}
+_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.DISK_FAULTS}
 
 
 def main() -> int:
     """Run the requested seeds. Return 1 if a seed fails or a required branch is not reached."""
     options = _options()
-    shown = logging.StreamHandler()
-    shown.setLevel(options.log_level)
+    handler = logging.StreamHandler()
+    handler.setLevel(options.log_level)
     # The checkers need the ERROR log records even when the user does not want to see them.
     logging.basicConfig(
-        level=min(shown.level, logging.ERROR),
-        handlers=[shown],
+        level=min(handler.level, logging.ERROR),
+        handlers=[handler],
         format="%(levelname)s %(message)s (%(name)s)",
     )
     outcomes: list[ClusterOutcome] = []
@@ -62,14 +62,14 @@ def main() -> int:
         gc.collect(0 if len(outcomes) % 20 else 2)
         gc.enable()
         # The traces and timelines of thousands of seeds would fill the memory.
-        outcomes.append(outcome._replace(trace=[], story=[]))
+        outcomes.append(outcome._replace(trace=[], timeline=[]))
         sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
         if options.story:
-            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.story)
+            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
         if outcome.violations or is_one:
-            _tell(outcome, options)
+            _print_outcome(outcome, options)
         if outcome.violations and options.shrink:
-            _tell_shrunk(outcome, options)
+            _print_shrunk(outcome, options)
     branches = _BRANCHES[options.workload]
     missed = [name for name in branches if not any(name in each.reached for each in outcomes)]
     if not is_one:
@@ -114,8 +114,8 @@ def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m minikafka.sim",
-        description="Run brokers, clients and faults in a deterministic simulation. Each seed produces "
-        "one reproducible run. The exit status is 1 if a seed violates a guarantee.",
+        description="Run brokers, clients and faults in a deterministic simulation. Each seed "
+        "produces one reproducible run. The exit status is 1 if a seed violates a guarantee.",
     )
     parser.add_argument("--seed", type=int, help="run only this seed and print its result")
     parser.add_argument(
@@ -161,7 +161,7 @@ def _options() -> argparse.Namespace:
         f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
         f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
         f"For the queues workload: {', '.join(queues.FAULTS)}. "
-        f"For the disks workload: {', '.join(lost_disks.MISHAPS)}.",
+        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
     )
     parser.add_argument(
         "--keep", help="inject only the scheduled faults with these comma-separated numbers"
@@ -212,10 +212,10 @@ def _fault_names(
     return names
 
 
-def _tell(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
-    verdict = "failed" if outcome.violations else "ok"
+def _print_outcome(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
+    status = "failed" if outcome.violations else "ok"
     print(
-        f"seed {outcome.seed}: {verdict}, digest {outcome.digest:08x}, {outcome.callbacks} "
+        f"seed {outcome.seed}: {status}, digest {outcome.digest:08x}, {outcome.callbacks} "
         f"callbacks, {outcome.virtual_s:.3f} virtual s, {outcome.acknowledged} records "
         f"acknowledged, {outcome.lost} of them at risk, faults {outcome.injected}"
     )
@@ -225,7 +225,7 @@ def _tell(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
         print(f"  again: {command(outcome.seed, options)}")
 
 
-def _tell_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
+def _print_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
     def fails(keep: list[int]) -> bool:
         trial = argparse.Namespace(**{**vars(options), "trace": False})
         trial.keep = ",".join(map(str, keep))

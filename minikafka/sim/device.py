@@ -41,7 +41,7 @@ class Fault:
         self.after = after
         self.times = times
 
-    def strikes(self, operation: str, path: str) -> bool:
+    def matches(self, operation: str, path: str) -> bool:
         """Count a call of `operation` on `path`, and return whether the call must fail."""
         if operation != self.operation or not path.startswith(self.path) or self.times == 0:
             return False
@@ -73,7 +73,7 @@ class SimDevice:
     ) -> None:
         self.random = Random(f"disk/{seed}")
         self.wall_ms = wall_ms
-        self.life = 0
+        self.generation = 0
         self.operations = 0
         self.loss: Loss = "mixed"
         self.write_s = self.read_s = self.flush_s = 0.0
@@ -81,7 +81,7 @@ class SimDevice:
         self.capacity = _DEFAULT_CAPACITY
         self.used = 0
         self.faults: list[Fault] = []
-        self.pretends = False
+        self.has_failed_fsync = False
         self.locks: set[int] = set()
         self.stall: Callable[[float], None] = _no_time
         self.note: Callable[..., None] = _no_note
@@ -108,7 +108,7 @@ class SimDevice:
 
     def crash(self, power: bool) -> None:
         """Simulate a kill or a power loss. Existing mounts and open files become unusable."""
-        self.life += 1
+        self.generation += 1
         self._crash_point = None
         self.locks.clear()
         nodes = self.names.walk()
@@ -121,7 +121,7 @@ class SimDevice:
             else:
                 node.end_flushes()
         if power:
-            self.pretends = False
+            self.has_failed_fsync = False
             self.names.lose_power(self.loss, self.random.random)
         self.used = sum(len(n.data) for n in self.names.walk() if isinstance(n, FileNode))
         self.note("crash", power, self.used)
@@ -172,21 +172,21 @@ class SimDevice:
 
     # -- for mounts -------------------------------------------------------------------------------
 
-    def require_life(self, life: int) -> None:
+    def require_alive(self, generation: int) -> None:
         """Raise `ProcessGone` if the caller mounted the disk before the last crash."""
-        if life != self.life:
+        if generation != self.generation:
             raise ProcessGone("a process that has crashed tried to use the disk")
 
-    def begin(self, life: int, operation: str, path: str) -> None:
+    def begin(self, generation: int, operation: str, path: str) -> None:
         """Start an operation, and raise if the process is dead or a crash or an error is due."""
-        self.require_life(life)
+        self.require_alive(generation)
         if operation not in _READS:
             self.operations += 1
             self.note(operation, path)
             self._crash_if("before")
         for fault in self.faults:
-            if fault.strikes(operation, path):
-                self.pretends |= operation.startswith("fsync")
+            if fault.matches(operation, path):
+                self.has_failed_fsync |= operation.startswith("fsync")
                 raise os_error(fault.error, path)
 
     def end(self) -> None:

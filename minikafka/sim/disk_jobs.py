@@ -15,14 +15,14 @@ class DiskJobs:
     seconds.
     """
 
-    __slots__ = ("_disk", "_life", "_mount")
+    __slots__ = ("_disk", "_generation", "_mount")
 
     def __init__(self, disk: SimDevice, mount: Disk) -> None:
         self._disk = disk
-        self._life = disk.life
+        self._generation = disk.generation
         self._mount = mount
 
-    def write_anew(self, path: str, data: bytes, *, durable: bool) -> Iterator[float]:
+    def replace_file(self, path: str, data: bytes, *, durable: bool) -> Iterator[float]:
         """Write a temporary file and rename it to `path`."""
         temporary = self._mount.open(f"{path}.tmp")
         temporary.truncate(0)
@@ -30,7 +30,9 @@ class DiskJobs:
         yield 0.0
         if durable:
             node = self._disk.names.file(temporary.path)
-            yield from fsync_steps(self._disk, self._life, temporary.path, node, node.begin_flush())
+            yield from fsync_steps(
+                self._disk, self._generation, temporary.path, node, node.begin_flush()
+            )
         self._mount.rename(temporary.path, path)
         if durable:
             yield from self.flush_names(posixpath.dirname(path), self._disk.names.changes)
@@ -39,7 +41,7 @@ class DiskJobs:
         """Make a directory's changes durable, up to but excluding change number `before`."""
         directory = self._disk.names.directory(path)
         yield self._disk.flush_latency()
-        self._disk.begin(self._life, "fsync_dir", path)
+        self._disk.begin(self._generation, "fsync_dir", path)
         self._disk.names.sync(directory, before)
         self._disk.end()
 
@@ -49,7 +51,7 @@ class DiskJobs:
         for path in paths:
             node = names.find(path)
             if isinstance(node, FileNode):
-                yield from fsync_steps(self._disk, self._life, path, node, node.begin_flush())
+                yield from fsync_steps(self._disk, self._generation, path, node, node.begin_flush())
             elif node is not None:
                 yield from self.flush_names(path, names.changes)
         for directory in sorted({posixpath.dirname(path) for path in paths}):

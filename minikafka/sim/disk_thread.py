@@ -41,11 +41,11 @@ class Job:
 class DiskThread:
     """Runs disk jobs one at a time, in the order of submission."""
 
-    __slots__ = ("_jobs", "_require_life", "_timer")
+    __slots__ = ("_jobs", "_require_alive", "_timer")
 
-    def __init__(self, require_life: Callable[[], None]) -> None:
-        """Create the thread. `require_life` must raise `ProcessGone` once the process is dead."""
-        self._require_life = require_life
+    def __init__(self, require_alive: Callable[[], None]) -> None:
+        """Create the thread. `require_alive` must raise `ProcessGone` once the process is dead."""
+        self._require_alive = require_alive
         self._jobs: deque[Job] = deque()
         self._timer: asyncio.Handle | None = None
 
@@ -55,7 +55,7 @@ class DiskThread:
         job = Job(steps, loop.create_future(), exclusive)
         self._jobs.append(job)
         if len(self._jobs) == 1:
-            self._timer = loop.call_soon(self._turn, loop)
+            self._timer = loop.call_soon(self._run_next_step, loop)
         await job.future
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
@@ -75,7 +75,7 @@ class DiskThread:
         while job is not None and job.exclusive and job.started and not job.ended:
             stall(self._step() or 0.0)
 
-    def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _run_next_step(self, loop: asyncio.AbstractEventLoop) -> None:
         """Run one step of the first job, and schedule the next step."""
         self._timer = None
         if not self._jobs:
@@ -83,9 +83,9 @@ class DiskThread:
         seconds = self._step()
         if self._jobs:
             if seconds:
-                self._timer = loop.call_later(seconds, self._turn, loop)
+                self._timer = loop.call_later(seconds, self._run_next_step, loop)
             else:
-                self._timer = loop.call_soon(self._turn, loop)
+                self._timer = loop.call_soon(self._run_next_step, loop)
 
     def _step(self) -> float | None:
         """Run one step, and return the seconds until the next step or None if the job has
@@ -94,7 +94,7 @@ class DiskThread:
         job = self._jobs[0]
         job.started = True
         try:
-            self._require_life()
+            self._require_alive()
             return next(job.steps)
         except StopIteration:
             job.end(None)

@@ -17,7 +17,7 @@ class VirtualTimeout(SimulationError):
     """The scenario has exceeded its limit of virtual time."""
 
 
-class Enough(SimulationError):
+class StopSimulation(SimulationError):
     """Stops a run at the first violated guarantee when the caller needs no further violations."""
 
 

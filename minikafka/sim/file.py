@@ -13,14 +13,24 @@ from minikafka.sim.inode import FileNode, Flush
 class SimFile:
     """The simulated implementation of `DataFile`, including its support for pinned regions."""
 
-    __slots__ = ("_cuts", "_disk", "_ended", "_life", "_node", "_pins", "_thread", "path", "size")
+    __slots__ = (
+        "_cuts",
+        "_disk",
+        "_ended",
+        "_generation",
+        "_node",
+        "_pins",
+        "_thread",
+        "path",
+        "size",
+    )
 
     def __init__(self, disk: SimDevice, thread: DiskThread, path: str, node: FileNode) -> None:
         self.path = path
         self.size = len(node.data)
         self._disk = disk
         self._thread = thread
-        self._life = disk.life
+        self._generation = disk.generation
         self._node = node
         self._pins = 0
         self._ended = False
@@ -88,7 +98,7 @@ class SimFile:
         self._pins += 1
         try:
             await self._thread.run(
-                fsync_steps(self._disk, self._life, self.path, self._node, flush)
+                fsync_steps(self._disk, self._generation, self.path, self._node, flush)
             )
         finally:
             self.unpin()
@@ -124,32 +134,32 @@ class SimFile:
 
     def _begin(self, operation: str) -> None:
         self._alive()
-        self._disk.begin(self._life, operation, self.path)
+        self._disk.begin(self._generation, operation, self.path)
 
 
 class SimLock:
     """A lock on a file, which is held until it is released or its process exits."""
 
-    __slots__ = ("_disk", "_life", "_number")
+    __slots__ = ("_disk", "_generation", "_number")
 
     def __init__(self, disk: SimDevice, number: int) -> None:
         self._disk = disk
-        self._life = disk.life
+        self._generation = disk.generation
         self._number = number
 
     def release(self) -> None:
         """Release the lock without deleting the file."""
-        if self._life == self._disk.life:
+        if self._generation == self._disk.generation:
             self._disk.locks.discard(self._number)
 
 
 def fsync_steps(
-    disk: SimDevice, life: int, path: str, node: FileNode, flush: Flush
+    disk: SimDevice, generation: int, path: str, node: FileNode, flush: Flush
 ) -> Iterator[float]:
     """Yield the steps of an fsync. If the fsync fails, its pages never become durable."""
     yield disk.flush_latency()
     try:
-        disk.begin(life, "fsync", path)
+        disk.begin(generation, "fsync", path)
     except OSError:
         node.abandon_flush(flush)
         raise

@@ -84,7 +84,7 @@ class FileNode:
         durable = self.durable
         del durable[flush.low :]
         for page, content in flush.pages.items():
-            _place(durable, page * PAGE, content)
+            _write_at(durable, page * PAGE, content)
         if len(durable) < flush.size:
             durable.extend(bytes(flush.size - len(durable)))
 
@@ -126,10 +126,10 @@ class FileNode:
             old, new = self._page(result, page), self._page(self.data, page)
             new = new.ljust(len(old), b"\0")
             if survives():
-                _place(result, page * PAGE, new)
+                _write_at(result, page * PAGE, new)
             elif loss == "mixed" and random() < _TORN_SHARE:
                 cut = SECTOR * int(random() * (PAGE // SECTOR))
-                _place(result, page * PAGE, new[:cut] + old[cut:])
+                _write_at(result, page * PAGE, new[:cut] + old[cut:])
         self.data, self.durable = result, bytearray(result)
         self.dirty.clear()
         self.low = len(result)
@@ -163,7 +163,7 @@ class DirectoryNode:
 Node = FileNode | DirectoryNode
 
 
-def _place(image: bytearray, position: int, content: bytes) -> None:
+def _write_at(image: bytearray, position: int, content: bytes) -> None:
     if content:
         if position > len(image):
             image.extend(bytes(position - len(image)))

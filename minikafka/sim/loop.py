@@ -17,19 +17,42 @@ from contextlib import contextmanager
 from contextvars import Context, copy_context
 from typing import Any, Final, TypeVar
 
-from minikafka.sim.errors import Enough
+from minikafka.sim.errors import StopSimulation
 from minikafka.sim.network import Network, SimServer
 from minikafka.sim.process import PROCESS, Machine, Process, SimHandle
 from minikafka.sim.scheduler import Order, Scheduler
-from minikafka.sim.task import SimTask
 
 T = TypeVar("T")
 
 ExceptionHandler = Callable[[asyncio.AbstractEventLoop, dict[str, Any]], object]
 
 _EXECUTOR_S: Final = 1e-3
-_TASKS_TOLD: Final = 20
+_TASKS_LISTED_MAX: Final = 20
 _TASKS_SWEPT_FROM: Final = 64
+
+
+class SimTask(asyncio.Task[Any]):
+    """A task that hashes by its sequence number, so that sets of tasks have the same order in every
+    run.
+    """
+
+    def __init__(
+        self,
+        coroutine: Coroutine[Any, Any, Any],
+        number: int,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        name: str | None,
+        context: Context | None,
+    ) -> None:
+        self.number = number
+        super().__init__(coroutine, loop=loop, name=name or f"task-{number}", context=context)
+
+    def __hash__(self) -> int:
+        return self.number
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
 
 
 class SimLoop(Scheduler, asyncio.AbstractEventLoop):
@@ -66,7 +89,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         """Run callbacks until `stop` is called."""
         hooks = sys.get_asyncgen_hooks()
         asyncio._set_running_loop(self)
-        sys.set_asyncgen_hooks(firstiter=self._generators.append, finalizer=_forget)
+        sys.set_asyncgen_hooks(firstiter=self._generators.append, finalizer=_ignore)
         self._running = True
         try:
             while not self._stopping:
@@ -89,8 +112,8 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         self._stopping = True
 
     def interrupt(self) -> None:
-        """Make the running loop raise `Enough` after the current callback."""
-        self.at(self.now, _raise_enough)
+        """Make the running loop raise `StopSimulation` after the current callback."""
+        self.at(self.now, _raise_stop_simulation)
 
     def is_running(self) -> bool:
         return self._running
@@ -106,16 +129,16 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
         """
         for machine in self.machines.values():
             machine.crash(power=False)
-        self.bury(self.outside)
+        self.reap(self.outside)
         self._closed = True
         hook = sys.unraisablehook
-        sys.unraisablehook = _forget
+        sys.unraisablehook = _ignore
         # The `finally` blocks of dead processes may create coroutines that are never awaited.
         with warnings.catch_warnings(action="ignore", category=RuntimeWarning):
-            for buried in self._morgue:
-                for task in buried.tasks if isinstance(buried, Process) else ():
+            for dead_object in self._dead_objects:
+                for task in dead_object.tasks if isinstance(dead_object, Process) else ():
                     _unwind(task)
-            self._morgue.clear()
+            self._dead_objects.clear()
             self._timers.clear()
             self._generators.clear()
         sys.unraisablehook = hook
@@ -219,7 +242,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             for task in process.tasks
             if not task.done()
         ]
-        names = ", ".join(tasks[:_TASKS_TOLD])
+        names = ", ".join(tasks[:_TASKS_LISTED_MAX])
         return f"seed {self.seed}, {self.now:.3f} s, {len(tasks)} tasks are waiting: {names}"
 
     # -- connections ------------------------------------------------------------------------------
@@ -285,8 +308,8 @@ def simulation(
             gc.enable()
 
 
-def _raise_enough() -> None:
-    raise Enough
+def _raise_stop_simulation() -> None:
+    raise StopSimulation
 
 
 def _unwind(task: asyncio.Task[Any]) -> None:
@@ -313,5 +336,5 @@ def _unwind(task: asyncio.Task[Any]) -> None:
             failure = failure.__context__
 
 
-def _forget(_: object) -> None:
+def _ignore(_: object) -> None:
     """Ignore a finalizer call or an unraisable exception from a dead process."""

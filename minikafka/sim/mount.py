@@ -21,15 +21,15 @@ from minikafka.sim.names import os_error
 class Mount:
     """The simulated implementation of `Disk`. It becomes unusable when the disk next crashes."""
 
-    __slots__ = ("_begin", "_disk", "_jobs", "_life", "_remover", "_require_life", "_thread")
+    __slots__ = ("_begin", "_disk", "_generation", "_jobs", "_remover", "_require_alive", "_thread")
 
     def __init__(self, disk: SimDevice) -> None:
         self._disk = disk
-        self._life = disk.life
-        self._begin = partial(disk.begin, disk.life)
-        self._require_life = partial(disk.require_life, disk.life)
-        self._thread = DiskThread(self._require_life)
-        self._remover = DiskThread(self._require_life)
+        self._generation = disk.generation
+        self._begin = partial(disk.begin, disk.generation)
+        self._require_alive = partial(disk.require_alive, disk.generation)
+        self._thread = DiskThread(self._require_alive)
+        self._remover = DiskThread(self._require_alive)
         self._jobs = DiskJobs(disk, self)
 
     # -- files ------------------------------------------------------------------------------------
@@ -53,15 +53,15 @@ class Mount:
 
     def replace(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, without making the change durable."""
-        self._thread.run_now(self._jobs.write_anew(path, data, durable=False), self._disk.stall)
+        self._thread.run_now(self._jobs.replace_file(path, data, durable=False), self._disk.stall)
 
     def replace_atomically_now(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and block until the change is durable."""
-        self._thread.run_now(self._jobs.write_anew(path, data, durable=True), self._disk.stall)
+        self._thread.run_now(self._jobs.replace_file(path, data, durable=True), self._disk.stall)
 
     async def replace_atomically(self, path: str, data: bytes) -> None:
         """Replace the content of `path` atomically, and wait until the change is durable."""
-        await self._thread.run(self._jobs.write_anew(path, data, durable=True), exclusive=True)
+        await self._thread.run(self._jobs.replace_file(path, data, durable=True), exclusive=True)
 
     # -- durability -------------------------------------------------------------------------------
 
@@ -93,14 +93,14 @@ class Mount:
 
     def close(self) -> None:
         """Finish all submitted background work."""
-        if self._life == self._disk.life:
+        if self._generation == self._disk.generation:
             self._thread.finish(self._disk.stall)
             self._remover.finish(self._disk.stall)
 
     # -- names ------------------------------------------------------------------------------------
 
     def exists(self, path: str) -> bool:
-        self._require_life()
+        self._require_alive()
         return self._disk.names.find(path) is not None
 
     def stat(self, path: str) -> FileStatus:
@@ -165,17 +165,17 @@ class Mount:
 
     def free_space(self, path: str) -> int:
         """Return the number of bytes that can still be written."""
-        self._require_life()
+        self._require_alive()
         return max(0, self._disk.capacity - self._disk.used)
 
     def total_space(self, path: str) -> int:
         """Return the size of the disk in bytes."""
-        self._require_life()
+        self._require_alive()
         return self._disk.capacity
 
     def lock(self, path: str) -> SimLock:
         """Lock the file at `path`. Raises `BlockingIOError` if the file is already locked."""
-        self._require_life()
+        self._require_alive()
         if self._disk.names.find(path) is None:
             self._create(path)
         node = self._disk.names.file(path)

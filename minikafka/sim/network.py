@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from minikafka.runtime.link import Link
-from minikafka.sim.process import Host, Process
+from minikafka.sim.process import LoopServices, Process
 from minikafka.sim.sending import reset_error
 from minikafka.sim.transport import SimTransport
 
@@ -79,7 +79,7 @@ class Network:
 
     __slots__ = ("_connections", "_links", "_loop", "_next_port", "jitter_s", "servers")
 
-    def __init__(self, loop: Host) -> None:
+    def __init__(self, loop: LoopServices) -> None:
         self._loop = loop
         self._links: dict[tuple[str, str], Link] = {}
         self._next_port = _FIRST_FREE_PORT
@@ -164,7 +164,7 @@ class Network:
             if not process.dead and not future.done():
                 future.set_exception(error)
 
-        def knock() -> None:
+        def on_syn() -> None:
             machine = self._loop.machines.get(target)
             if machine is not None and not machine.powered:
                 return  # A machine without power does not respond, so the attempt times out.
@@ -180,18 +180,23 @@ class Network:
             self._loop.post(server.process, far.begin, server.factory, None)
             back.send(CONTROL_BYTES, lambda: self._loop.post(process, near.begin, factory, future))
 
-        out.send(CONTROL_BYTES, knock)
+        out.send(CONTROL_BYTES, on_syn)
         timeout = TimeoutError(errno.ETIMEDOUT, os.strerror(errno.ETIMEDOUT))
         self._loop.at(self._loop.now + CONNECT_TIMEOUT_S, fail, timeout)
 
     def _pair(
-        self, process: Process, server: SimServer, out: Link, back: Link, asked: tuple[str, int]
+        self,
+        process: Process,
+        server: SimServer,
+        out: Link,
+        back: Link,
+        peer_address: tuple[str, int],
     ) -> tuple[SimTransport, SimTransport]:
         self._connections += 1
         number = self._connections
         source, target = process.machine.name, server.process.machine.name
         own = (process.machine.address, self._free_port())
-        near = SimTransport(process, number, target, out, own, asked)
+        near = SimTransport(process, number, target, out, own, peer_address)
         far = SimTransport(server.process, -number, source, back, server.address, own)
         near.pair(far)
         return near, far

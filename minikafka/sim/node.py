@@ -18,7 +18,7 @@ from minikafka.sim.loop import SimLoop
 PORT: Final = 9092
 LOG_DIR: Final = "/data"
 SECOND_LOG_DIR: Final = "/disk2"
-_ROOM_BYTES: Final = 1 << 20
+_MIN_FREE_BYTES: Final = 1 << 20
 
 
 class BrokerNode:
@@ -30,7 +30,7 @@ class BrokerNode:
         broker: The running broker, for inspection by checkers.
         is_serving: Whether the broker has finished starting and has not begun to stop.
         refusals: The errors of startups that failed although the disk was healthy.
-        is_excused: Whether the disk was full or faulty at any time during the current process.
+        had_disk_fault: Whether the disk was full or faulty at any time during the current process.
         before_power_loss: Called just before a power loss changes the disk.
         after_crash: Called with `power` after a crash, when the disk is in the state that the next
             process will find.
@@ -52,11 +52,11 @@ class BrokerNode:
         self.down = asyncio.Event()
         self.failure: Exception | None = None
         self.refusals: list[str] = []
-        self.is_excused = False
+        self.had_disk_fault = False
         self.is_serving = False
         self.broker: Broker | None = None
         self.before_power_loss: Callable[[], None] = _nothing
-        self.after_crash: Callable[[bool], None] = _nothing_of_it
+        self.after_crash: Callable[[bool], None] = _ignore_crash
         self.cluster_id = cluster_id
         self._stopping: asyncio.Future[None] | None = None
         # Each log directory represents a volume that an operator has already mounted.
@@ -89,8 +89,8 @@ class BrokerNode:
         """Start a broker process on the current content of the disk."""
         self.loop.note("start", self.machine.name)
         self.failure = None
-        room_bytes = self.disk.capacity - self.disk.used
-        self.is_excused = bool(self.disk.faults) or room_bytes < _ROOM_BYTES
+        free_bytes = self.disk.capacity - self.disk.used
+        self.had_disk_fault = bool(self.disk.faults) or free_bytes < _MIN_FREE_BYTES
         self.down.clear()
         self._stopping = self.loop.create_future()
         task = self.machine.start(self._run)
@@ -111,7 +111,7 @@ class BrokerNode:
         if power:
             self.before_power_loss()
         self.machine.crash(power)
-        self._over()
+        self._mark_down()
         self.after_crash(power)
 
     async def _run(self) -> None:
@@ -133,7 +133,7 @@ class BrokerNode:
                 self._failed(broker.failed.exception())
         except StartError as error:
             self._failed(error)
-            if not self.is_excused:
+            if not self.had_disk_fault:
                 self.refusals.append(str(error))
         finally:
             await broker.stop()
@@ -147,9 +147,9 @@ class BrokerNode:
         """Close the resources that an exited process left open, as the kernel does."""
         if not self.down.is_set():
             self.machine.crash(power=False)
-            self._over()
+            self._mark_down()
 
-    def _over(self) -> None:
+    def _mark_down(self) -> None:
         self.broker = None
         self.is_serving = False
         self.down.set()
@@ -188,7 +188,7 @@ class BrokerNode:
                 return f"{path}/{log}"
         return f"{self.log_dirs[0]}/{log}"
 
-    def sure_batches(self, log: str) -> bytes:
+    def durable_batches(self, log: str) -> bytes:
         """Return the bytes of a log such as `topic-0` that would survive any power loss.
 
         The result ends at the first byte that might be lost, because recovery discards the rest.
@@ -201,7 +201,7 @@ class BrokerNode:
                 break
         return bytes(kept)
 
-    def surely_holds(self, log: str, offset: int, value: bytes) -> bool:
+    def is_record_durable(self, log: str, offset: int, value: bytes) -> bool:
         """Return whether the record at `offset`, which has `value`, would survive any power
         loss.
         """
@@ -228,5 +228,5 @@ def _nothing() -> None:
     """Do nothing. This is the default `before_power_loss` callback."""
 
 
-def _nothing_of_it(power: bool) -> None:
+def _ignore_crash(power: bool) -> None:
     """Do nothing. This is the default `after_crash` callback."""

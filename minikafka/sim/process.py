@@ -23,7 +23,7 @@ PROCESS: Final[ContextVar["Process"]] = ContextVar("sim_process")
 _WALL_START_NS: Final = 1_700_000_000 * 1_000_000_000
 
 
-class Host(Protocol):
+class LoopServices(Protocol):
     """The part of the simulated loop that machines, processes and connections use."""
 
     now: float
@@ -35,7 +35,7 @@ class Host(Protocol):
     def post(self, process: "Process", callback: Callable[..., object], *args: object) -> None: ...
     def enqueue(self, process: "Process") -> None: ...
     def dequeue(self, process: "Process") -> None: ...
-    def bury(self, process: "Process") -> None: ...
+    def reap(self, process: "Process") -> None: ...
     def end_connections(self, process: "Process", *, reset: bool) -> None: ...
     def create_task(self, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]: ...
     def call_exception_handler(self, context: dict[str, Any]) -> None: ...
@@ -100,7 +100,7 @@ class Process:
         busy_until: The time at which the current blocking call returns.
     """
 
-    def __init__(self, loop: Host, machine: "Machine") -> None:
+    def __init__(self, loop: LoopServices, machine: "Machine") -> None:
         self.loop = loop
         self.machine = machine
         self.dead = False
@@ -116,11 +116,11 @@ class Process:
         self.context.run(NEW_SEED.set, lambda: machine.seeds.getrandbits(64))
 
     def stop(self) -> None:
-        """Suspend the process until every call of `stop` is matched by a call of `go`."""
+        """Suspend the process until every call of `stop` is matched by a call of `resume`."""
         self.stops += 1
         self.loop.dequeue(self)
 
-    def go(self) -> None:
+    def resume(self) -> None:
         """Undo one call of `stop`."""
         self.stops -= 1
         self.loop.enqueue(self)
@@ -142,7 +142,7 @@ class Process:
         if self.busy_until > self.loop.now:
             self.loop.at(self.busy_until, self._returned)
         else:
-            self.go()
+            self.resume()
 
 
 class Machine:
@@ -157,7 +157,7 @@ class Machine:
             connections overtake them.
     """
 
-    def __init__(self, loop: Host, name: str) -> None:
+    def __init__(self, loop: LoopServices, name: str) -> None:
         self.loop = loop
         self.name = name
         number = len(loop.machines) + 1
@@ -211,7 +211,7 @@ class Machine:
         """Resume the process, as SIGCONT does. Do nothing if the process is not suspended."""
         self.loop.note("resume", self.name)
         if self.process is not None and self.process.stops:
-            self.process.go()
+            self.process.resume()
 
     def crash(self, power: bool) -> None:
         """Terminate the process immediately, without running any more of its code.
@@ -225,7 +225,7 @@ class Machine:
         self.loop.note("crash", self.name, power)
         self.powered = not power
         process.dead = True
-        self.loop.bury(process)
+        self.loop.reap(process)
         self.loop.end_connections(process, reset=not power)
         if self.disk is not None:
             self.disk.crash(power)

@@ -63,7 +63,7 @@ class Scheduler:
         self._closed = False
         # The objects of dead processes are kept until the loop closes. Collecting them earlier
         # would run their `finally` blocks, and a dead process must not run any code.
-        self._morgue: list[object] = []
+        self._dead_objects: list[object] = []
 
     # -- the seed and the trace -------------------------------------------------------------------
 
@@ -156,14 +156,14 @@ class Scheduler:
             process.queued = False
             self._runnable.remove(process)
 
-    def bury(self, process: Process) -> None:
+    def reap(self, process: Process) -> None:
         """Stop scheduling a dead process, and keep its objects alive until the loop closes."""
         self.dequeue(process)
         for task in process.tasks:
             # suppresses asyncio's warning
             task._log_destroy_pending = False  # type: ignore[attr-defined]
-        self._morgue.append(tuple(process.ready))
-        self._morgue.append(process)
+        self._dead_objects.append(tuple(process.ready))
+        self._dead_objects.append(process)
         process.ready.clear()
 
     # -- running ----------------------------------------------------------------------------------
@@ -244,7 +244,7 @@ class Scheduler:
 
     def _put(self, process: Process, handle: SimHandle) -> None:
         if process.dead or self._closed:
-            self._morgue.append(handle)
+            self._dead_objects.append(handle)
             return
         process.ready.append(handle)
         if not process.queued and not process.stops:

@@ -114,20 +114,20 @@ class Sender:
         if not self._out:
             self._on_flushed()
 
-    def _take_out(self, room: int) -> bytes:
+    def _take_out(self, window_bytes: int) -> bytes:
         parts: list[memoryview] = []
-        while self._out and room > 0:
+        while self._out and window_bytes > 0:
             data, checksum = self._out.popleft()
             if checksum is not None and zlib.crc32(data) != checksum:
                 raise SimulationError("a buffer was modified after write() and before it was sent")
-            parts.append(data[:room])
-            if len(data) > room:
-                rest = data[room:]
+            parts.append(data[:window_bytes])
+            if len(data) > window_bytes:
+                rest = data[window_bytes:]
                 if checksum is not None:
                     # The buffer has been checked, so the rest is sent from a copy.
                     rest = memoryview(bytes(rest))
                 self._out.appendleft((rest, None))
-            room -= len(parts[-1])
+            window_bytes -= len(parts[-1])
         return b"".join(parts)
 
     def _send(self, size: int, item: Item) -> None:

@@ -40,8 +40,10 @@ def main() -> int:
         started = time.process_time()
         found = mutant.find(options.first)
         seconds = time.process_time() - started
-        told = f"NOT FOUND in {SEEDS} seeds" if found is None else f"{found[0]:3}: {found[1][:110]}"
-        sys.stdout.write(f"{name:60} {told} ({seconds:.1f} s of CPU)\n")
+        output = (
+            f"NOT FOUND in {SEEDS} seeds" if found is None else f"{found[0]:3}: {found[1][:110]}"
+        )
+        sys.stdout.write(f"{name:60} {output} ({seconds:.1f} s of CPU)\n")
         sys.stdout.flush()
         missed += found is None
     return 1 if missed else 0

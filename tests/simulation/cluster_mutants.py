@@ -81,7 +81,7 @@ def acknowledge_metadata_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(RaftLog, "flush", flush)
 
 
-def never_cut_metadata(patch: pytest.MonkeyPatch) -> None:
+def never_truncate_metadata(patch: pytest.MonkeyPatch) -> None:
     """A voter keeps what its leader does not have."""
     patch.setattr(RaftFollower, "_truncate_to_divergence", lambda self, epoch, end_offset: None)
 
@@ -137,13 +137,13 @@ def forget_the_minimum_isr(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Partition, "apply", without)
 
 
-def forget_what_is_proposed(patch: pytest.MonkeyPatch) -> None:
+def ignore_proposed_isr_members(patch: pytest.MonkeyPatch) -> None:
     """The high watermark does not wait for who is about to join, and not for who may stay."""
     patch.setattr(Partition, "maximal_isr", property(lambda self: self.isr))
     patch.setattr(isr_manager, "update_joining", lambda partition, now_ms, lag_max_ms: False)
 
 
-def count_who_is_proposed_to_leave_as_gone(patch: pytest.MonkeyPatch) -> None:
+def apply_isr_shrink_before_commit(patch: pytest.MonkeyPatch) -> None:
     """The leader's own proposal counts before the controller has decided."""
 
     def proposed(self: Partition) -> frozenset[int]:
@@ -152,7 +152,7 @@ def count_who_is_proposed_to_leave_as_gone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Partition, "maximal_isr", property(proposed))
 
 
-def never_cut(patch: pytest.MonkeyPatch) -> None:
+def never_truncate(patch: pytest.MonkeyPatch) -> None:
     """A follower keeps what its leader does not have."""
 
     async def keep(context: Any, fetch_state: Any, offset: int) -> None:
@@ -161,7 +161,7 @@ def never_cut(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(truncation, "truncate", keep)
 
 
-def never_tell_a_divergence(patch: pytest.MonkeyPatch) -> None:
+def never_report_divergence(patch: pytest.MonkeyPatch) -> None:
     """A leader serves whatever offset a follower asks for."""
     patch.setattr(reading, "diverging_epoch", lambda self, offset, epoch: None)
 
@@ -227,12 +227,12 @@ def read_beyond_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
 # -- controller -----------------------------------------------------------------------------------
 
 
-def believe_any_report(patch: pytest.MonkeyPatch) -> None:
+def skip_alter_partition_epoch_check(patch: pytest.MonkeyPatch) -> None:
     """A deposed leader may still say who is in sync."""
     patch.setattr(alter_partition, "_check_epochs", lambda partition, leader, report: None)
 
 
-def believe_in_brokers_that_came_back(patch: pytest.MonkeyPatch) -> None:
+def keep_offline_brokers_in_isr(patch: pytest.MonkeyPatch) -> None:
     """An unclean stop costs nobody its place."""
     patch.setattr(
         brokers, "handle_broker_offline", lambda state, broker_id, *, unclean=False: iter(())
@@ -252,7 +252,7 @@ def keep_unclean_brokers_eligible(patch: pytest.MonkeyPatch) -> None:
 # -- coordinators ---------------------------------------------------------------------------------
 
 
-def answer_commits_at_once(patch: pytest.MonkeyPatch) -> None:
+def respond_before_commit(patch: pytest.MonkeyPatch) -> None:
     """Stored offsets are acknowledged when the coordinator has them."""
 
     def apply(self: CoordinatorContext[Any], decision: Any, now: Any) -> bool:
@@ -289,7 +289,7 @@ def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(CoordinatorContext, "_apply", applied)
 
 
-def tell_the_end_too_early(patch: pytest.MonkeyPatch) -> None:
+def return_stale_log_end(patch: pytest.MonkeyPatch) -> None:
     """A new leader tells its high watermark although it lies behind what was told before."""
     patch.setattr(offsets, "_lags_behind_its_epoch", lambda partition: False)
 
@@ -299,30 +299,30 @@ MUTANTS: dict[str, Mutant] = {
     "vote for anybody": mutant(vote_for_anybody),
     "half is a majority": mutant(half_is_a_majority),
     "metadata acknowledged before the fsync": mutant(acknowledge_metadata_before_the_fsync),
-    "metadata never cut": mutant(never_cut_metadata),
+    "metadata never cut": mutant(never_truncate_metadata),
     "entries of former epochs committed": mutant(commit_entries_of_former_epochs),
     "quorum leader looks for no divergence": mutant(lead_without_looking_for_divergence),
     "acknowledged before the high watermark": mutant(acknowledge_before_the_high_watermark),
     "high watermark without the slowest": mutant(count_a_majority_of_replicas),
     "minimum ISR forgotten": mutant(forget_the_minimum_isr),
-    "proposed members not waited for": mutant(forget_what_is_proposed),
-    "proposed to leave, counted as gone": mutant(count_who_is_proposed_to_leave_as_gone),
-    "log never cut": mutant(never_cut),
-    "divergence never told": mutant(never_tell_a_divergence),
+    "proposed members not waited for": mutant(ignore_proposed_isr_members),
+    "proposed to leave, counted as gone": mutant(apply_isr_shrink_before_commit),
+    "log never cut": mutant(never_truncate),
+    "divergence never told": mutant(never_report_divergence),
     "in sync without having caught up": mutant(join_without_catching_up),
     "high watermark beyond the log": mutant(high_watermark_beyond_the_log),
     "producers of replicated batches lost": mutant(lose_producers_of_replicated_batches),
     "follower acknowledges before the fsync": mutant(follow_without_fsync),
     "read beyond the high watermark": mutant(read_beyond_the_high_watermark),
-    "epoch check of ISR reports skipped": mutant(believe_any_report),
-    "unclean stop costs nothing": mutant(believe_in_brokers_that_came_back),
+    "epoch check of ISR reports skipped": mutant(skip_alter_partition_epoch_check),
+    "unclean stop costs nothing": mutant(keep_offline_brokers_in_isr),
     "unclean brokers stay eligible": mutant(keep_unclean_brokers_eligible),
-    "offsets answered before commit": mutant(answer_commits_at_once),
+    "offsets answered before commit": mutant(respond_before_commit),
     "loaded again after a refused write": mutant(
         load_again_after_a_refused_write,
         "a rejected write affects no other request",
         faults=("refused writes",),
         light=True,
     ),
-    "end told too early": mutant(tell_the_end_too_early),
+    "end told too early": mutant(return_stale_log_end),
 }

@@ -43,7 +43,7 @@ def mutant(
 
 
 KILLS = ("kill", "kill at an operation")
-LOSSES_OF_POWER = ("power", "power at an operation")
+POWER_LOSSES = ("power", "power at an operation")
 
 
 def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
@@ -118,18 +118,18 @@ def forget_producers_at_recovery(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ProducerStates, "update", nothing)
 
 
-def cut_nothing(patch: pytest.MonkeyPatch) -> None:
+def never_truncate(patch: pytest.MonkeyPatch) -> None:
     """Recovery finds a damaged batch and leaves it there."""
     patch.setattr(SimFile, "truncate", lambda self, size: None)
 
 
-def begin_anew_without_the_disk(patch: pytest.MonkeyPatch) -> None:
+def replace_missing_logs_with_empty_logs(patch: pytest.MonkeyPatch) -> None:
     """A replica whose log is not there gets an empty one; an empty mount point is formatted."""
     patch.setattr(AbsentLogs, "find", lambda *_: None)
     patch.setattr(log_directories, "names_a_directory", lambda directory: False)
 
 
-def forget_what_was_deleted(patch: pytest.MonkeyPatch) -> None:
+def skip_log_start_checkpoint(patch: pytest.MonkeyPatch) -> None:
     """DeleteRecords is answered, and its checkpoint follows within a minute."""
 
     async def later(self: LogManager, partitions: Any) -> None:
@@ -145,17 +145,17 @@ MUTANTS: dict[str, Mutant] = {
     "acknowledgement before the append": mutant(acknowledge_before_the_write, faults=KILLS),
     "high watermark before the fsync": mutant(read_before_fsync, "not durable", durability="fsync"),
     "recovery without CRC": mutant(
-        recover_without_crc, "contains a corrupt batch", faults=LOSSES_OF_POWER
+        recover_without_crc, "contains a corrupt batch", faults=POWER_LOSSES
     ),
     "rename without directory fsync": mutant(
         forget_directory_fsync, "could undo the creation", durability="fsync"
     ),
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
-    "torn tail not cut": mutant(cut_nothing, faults=LOSSES_OF_POWER),
+    "torn tail not cut": mutant(never_truncate, faults=POWER_LOSSES),
     "missing disk replaced by empty logs": mutant(
-        begin_anew_without_the_disk, ", is lost", "changed from", faults=("missing disk",)
+        replace_missing_logs_with_empty_logs, ", is lost", "changed from", faults=("missing disk",)
     ),
     "deletion answered before its checkpoint": mutant(
-        forget_what_was_deleted, "was deleted, but is back", faults=("kill after deletion",)
+        skip_log_start_checkpoint, "was deleted, but is back", faults=("kill after deletion",)
     ),
 }

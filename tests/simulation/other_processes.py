@@ -6,7 +6,7 @@ import sys
 from collections.abc import Sequence
 
 
-def told_elsewhere(arguments: Sequence[str]) -> str:
+def output_of_subprocess(arguments: Sequence[str]) -> str:
     """All that `python -m minikafka.sim` prints, with another hash seed than this process has."""
     command = [sys.executable, "-m", "minikafka.sim", *arguments]
     hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"

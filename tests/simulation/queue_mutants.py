@@ -45,7 +45,9 @@ def release_everybody(original: Any, partition: Any, member_id: str, config: Any
 
 
 @wrap(SharePartition, "_require_held")
-def take_anybodys_word(original: Any, partition: Any, member_id: str, first: int, last: int) -> Any:
+def accept_acknowledgements_from_any_member(
+    original: Any, partition: Any, member_id: str, first: int, last: int
+) -> Any:
     held = (each for each in partition.held() if each.first_offset <= first <= each.last_offset)
     original(partition, next((each.delivery.member_id for each in held), member_id), first, last)
 
@@ -76,7 +78,7 @@ def begin_added_partitions_by_config(original: Any, group: Any) -> Any:
 
 
 @wrap(LedSharePartition, "_loaded")
-def begin_anew_at_each_load(original: Any, led: Any, result: Any) -> None:
+def reset_start_offset_at_each_load(original: Any, led: Any, result: Any) -> None:
     if led._config().auto_offset_reset == "latest":
         result.start_offset, result.state_batches = -1, []
     original(led, result)
@@ -97,7 +99,7 @@ def assign_one_standby_less(original: Any, before: Any, after: Any, tasks: Any, 
     original(before, after, tasks, max(0, count - 1))
 
 
-async def _at_once(*_: object) -> None:
+async def _return_immediately(*_: object) -> None:
     """Waits for nothing."""
 
 
@@ -113,7 +115,7 @@ MUTANTS = {
         release_everybody, ONE_HOLDER, faults=()
     ),
     "stale acknowledgements accepted": mutant(
-        take_anybodys_word, ONE_HOLDER, NONE_SKIPPED, faults=()
+        accept_acknowledgements_from_any_member, ONE_HOLDER, NONE_SKIPPED, faults=()
     ),
     "locks never end": mutant(
         replace(LedSharePartition, "_watch_locks"), AVAILABLE, faults=("cut client",)
@@ -128,11 +130,15 @@ MUTANTS = {
     "added partitions begin at their end": mutant(
         begin_added_partitions_by_config, NONE_SKIPPED, faults=("grow input",)
     ),
-    "latest applied at each load": mutant(begin_anew_at_each_load, NONE_SKIPPED, faults=("kill",)),
+    "latest applied at each load": mutant(
+        reset_start_offset_at_each_load, NONE_SKIPPED, faults=("kill",)
+    ),
     "snapshots pruned": mutant(prune_everything, AVAILABLE, faults=("clean stop",)),
     "aborted records delivered": mutant(replace(LogBatches, "aborted", ()), GENUINE, faults=()),
     "the SDK's commit does not wait": mutant(
-        lambda patch: patch.setattr(ShareRuntime, "commit", _at_once), NOT_AGAIN, faults=()
+        lambda patch: patch.setattr(ShareRuntime, "commit", _return_immediately),
+        NOT_AGAIN,
+        faults=(),
     ),
     "task assigned before it is revoked": mutant(assign_what_others_own, ONE_ACTIVE, faults=()),
     "standby beside its active task": mutant(claim_active_tasks_only, ONCE_IN_A_PROCESS, faults=()),

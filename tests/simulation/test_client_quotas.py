@@ -50,7 +50,7 @@ async def fill(world: World, records: int, size: int, **options: Any) -> float:
 
 
 @asynccontextmanager
-async def impatient(world: World) -> AsyncIterator[Channel]:
+async def throttle_ignoring_client(world: World) -> AsyncIterator[Channel]:
     """A client that does not wait when it is told to."""
     host, port = world.bootstrap.split(",")[0].split(":")
     channel = await open_channel(host, int(port), client_id=SLOW, timeout_s=30)
@@ -104,7 +104,7 @@ async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> 
             FetchRequest(topics=topics, **session), FetchResponse, 30, at_most=12
         )
 
-    async with impatient(world) as channel:
+    async with throttle_ignoring_client(world) as channel:
         session_id = (await fetch([0], session_epoch=0)).session_id
         began = now()
         withheld = await fetch([3, 0], session_id=session_id, session_epoch=1)
@@ -116,8 +116,8 @@ async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> 
         assert (unopened.responses, unopened.session_id) == ([], 0)
         await asyncio.sleep(3)
         (topic,) = (await fetch([], session_id=session_id, session_epoch=2)).responses
-        told = {each.partition_index: bool(each.records) for each in topic.partitions}
-        assert told == {0: True, 1: False}
+        has_records = {each.partition_index: bool(each.records) for each in topic.partitions}
+        assert has_records == {0: True, 1: False}
 
 
 @scenario(simulated="3")
@@ -134,12 +134,12 @@ async def test_request_time_throttles_for_a_sample_at_most(
     ticks = count(step=20_000_000)  # no time passes in a simulated request
     monkeypatch.setattr(WallClock, "now_ns", lambda _: next(ticks))
     await limit(world, request_percentage=1)
-    async with impatient(world) as channel:
+    async with throttle_ignoring_client(world) as channel:
         began = now()
         answers = [await channel.call(MetadataRequest(), MetadataResponse, 30) for _ in range(10)]
-    told_ms = [answer.throttle_time_ms for answer in answers]
-    assert (told_ms[:4], max(told_ms)) == ([0] * 4, 1000)
-    assert now() - began == pytest.approx(sum(told_ms[:-1]) / 1000, abs=0.5)
+    throttle_ms = [answer.throttle_time_ms for answer in answers]
+    assert (throttle_ms[:4], max(throttle_ms)) == ([0] * 4, 1000)
+    assert now() - began == pytest.approx(sum(throttle_ms[:-1]) / 1000, abs=0.5)
 
 
 @pytest.mark.parametrize("through", ["1", "3"])
@@ -158,7 +158,7 @@ async def mutations(world: World) -> None:
         return answer.topics[0].error_code, round(answer.throttle_time_ms / 1000)
 
     await limit(world, controller_mutation_rate=1)
-    async with impatient(world) as channel:
+    async with throttle_ignoring_client(world) as channel:
         assert await create("overdraws", 16, 7) == (0, 0)
         assert await create("refused", 1, 7) == (ErrorCode.THROTTLING_QUOTA_EXCEEDED, 10)
         assert await create("of an old client", 5, 5) == (ErrorCode.INVALID_TOPIC_EXCEPTION, 0)

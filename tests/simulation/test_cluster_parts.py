@@ -8,11 +8,10 @@ import pytest
 from minikafka.records.batch import assign_offsets, read_header
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.broker import BrokerSettings, unknown_keys
-from minikafka.sim.cluster.log_files import Batch, LogReader, log_end, sure_end
+from minikafka.sim.cluster.log_files import Batch, LogReader, durable_end, log_end
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
 from minikafka.sim.cluster.partition_checker import CommittedLog
-from minikafka.sim.cluster.schedule import draw_schedule
-from minikafka.sim.cluster.shrink import shrink
+from minikafka.sim.cluster.schedule import draw_schedule, shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.disk import SimDisk
 from minikafka.sim.loop import simulation
@@ -89,7 +88,7 @@ def test_a_log_is_read_from_the_bytes_on_the_disk() -> None:
     second.append([batches[2].data, batches[3].data])
     assert list(reader.below(3)) == batches[1:3]
     assert list(reader.below(9)) == batches[3:]
-    assert (log_end(disk, "/log"), sure_end(disk, "/log")) == (4, 0)
+    assert (log_end(disk, "/log"), durable_end(disk, "/log")) == (4, 0)
     reader.rewind(3)
     other = batch(3, b"another", epoch=1)
     second.truncate(len(batches[2].data))

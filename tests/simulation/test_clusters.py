@@ -9,7 +9,7 @@ import sys
 from functools import cache
 
 import pytest
-from simulation.other_processes import told_elsewhere
+from simulation.other_processes import output_of_subprocess
 
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.client_history import ClientHistory
@@ -38,8 +38,8 @@ pytestmark = pytest.mark.usefixtures("quiet")
 
 
 @cache
-def run(shape: str, seed: int) -> ClusterOutcome:
-    return run_cluster(seed, topology=None if shape == "any" else shape, light=True)
+def run(topology: str, seed: int) -> ClusterOutcome:
+    return run_cluster(seed, topology=None if topology == "any" else topology, light=True)
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
@@ -62,8 +62,8 @@ def test_what_matters_has_happened() -> None:
 
 def test_a_cluster_repeats_itself_in_another_process() -> None:
     """The digest covers every event of the trace."""
-    told = told_elsewhere(["--nodes", "3", "--seed", "18", "--light"])
-    assert f"ok, digest {run('3', 18).digest:08x}" in told
+    output = output_of_subprocess(["--nodes", "3", "--seed", "18", "--light"])
+    assert f"ok, digest {run('3', 18).digest:08x}" in output
     assert run("3", 18).digest != run("3", 26).digest
 
 
@@ -73,16 +73,16 @@ def test_a_failing_cluster_says_how_to_run_it_again_with_fewer_faults(
     def judge(self: ClientHistory, topic: str, found: object) -> None:
         self._findings.violate("on purpose", topic)
 
-    monkeypatch.setattr(ClientHistory, "judge", judge)
+    monkeypatch.setattr(ClientHistory, "check_final_state", judge)
     monkeypatch.setattr(
         sys, "argv", ["sim", "--nodes", "3", "--seed", "18", "--light", "--shrink", "--story"]
     )
     assert program.main() == 1
-    told = capsys.readouterr().out
-    assert "leads the quorum in epoch 1" in told
-    assert "on purpose: events" in told
-    assert "again: python -m minikafka.sim --seed 18 --nodes 3 --order hosts --light" in told
+    output = capsys.readouterr().out
+    assert "leads the quorum in epoch 1" in output
+    assert "on purpose: events" in output
+    assert "again: python -m minikafka.sim --seed 18 --nodes 3 --order hosts --light" in output
     assert (
         "smaller: python -m minikafka.sim --seed 18 --nodes 3 --order hosts --light --keep ''"
-        in told
+        in output
     )

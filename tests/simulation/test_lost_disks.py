@@ -12,7 +12,7 @@ import pytest
 
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE
-from minikafka.sim.cluster.lost_disks import MISHAPS, run_lost_disks
+from minikafka.sim.cluster.lost_disks import DISK_FAULTS, run_lost_disks
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.loop import simulation
@@ -22,9 +22,9 @@ from minikafka_client import Admin, NewTopic
 
 @pytest.mark.usefixtures("quiet")
 @pytest.mark.parametrize("seed", range(2))
-@pytest.mark.parametrize("mishap", MISHAPS)
-def test_no_metadata_is_given_up(mishap: str, seed: int) -> None:
-    assert run_lost_disks(seed, faults=[mishap]).violations == []
+@pytest.mark.parametrize("mishap", DISK_FAULTS)
+def test_no_metadata_is_given_up(disk_fault: str, seed: int) -> None:
+    assert run_lost_disks(seed, faults=[disk_fault]).violations == []
 
 
 @pytest.mark.usefixtures("quiet")
@@ -92,19 +92,19 @@ def test_a_sole_voter_does_not_cut_damaged_metadata() -> None:
 @pytest.mark.parametrize("is_standalone", [False, True])
 def test_a_voter_formatted_for_another_cluster_ends_no_other(is_standalone: bool) -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
-        stranger, *others = nodes
+        foreign_node, *others = nodes
         for node in nodes:
             node.start()
         await asyncio.sleep(5)
-        stranger.crash(power=False)
-        stranger.replace_files({})
-        stranger.cluster_id = "A" * 21 + "g"
+        foreign_node.crash(power=False)
+        foreign_node.replace_files({})
+        foreign_node.cluster_id = "A" * 21 + "g"
         if is_standalone:
-            stranger.configure({"controller.quorum.voters": "1@b1:9093"})
-        stranger.start()
+            foreign_node.configure({"controller.quorum.voters": "1@b1:9093"})
+        foreign_node.start()
         await asyncio.sleep(10)
         assert [node.failure for node in others] == [None, None]
-        assert is_standalone or "of its quorum does not" in str(stranger.failure)
+        assert is_standalone or "of its quorum does not" in str(foreign_node.failure)
 
     play("3", scenario)
 
@@ -141,7 +141,7 @@ async def start_with_a_topic(nodes: list[BrokerNode]) -> None:
     await asyncio.sleep(1)
 
 
-async def returns_by_a_snapshot(node: BrokerNode) -> bool:
+async def recovers_from_snapshot(node: BrokerNode) -> bool:
     await asyncio.sleep(20)
     node.start()
     await asyncio.sleep(5)
@@ -159,7 +159,7 @@ def test_a_controller_returns_after_all_topics_and_brokers_were_replaced() -> No
         for broker in nodes[3:]:
             replace_disk(broker)
             broker.start()
-        assert await returns_by_a_snapshot(nodes[0]), nodes[0].failure
+        assert await recovers_from_snapshot(nodes[0]), nodes[0].failure
 
     play("3+3", scenario)
 
@@ -177,7 +177,7 @@ def test_a_log_whose_last_known_commit_is_inside_of_a_batch() -> None:
         files = nodes[0].copy_files()
         del files[f"{DIRECTORY}/{COMMITTED_FILE}"]
         nodes[0].replace_files(files)
-        assert await returns_by_a_snapshot(nodes[0]), nodes[0].failure
+        assert await recovers_from_snapshot(nodes[0]), nodes[0].failure
 
     play("3+3", scenario)
 
@@ -202,7 +202,7 @@ def test_a_broker_without_topics_keeps_its_quotas_from_a_foreign_snapshot() -> N
             new.crash(power=False)
             new.start()
             await asyncio.sleep(15)
-        assert not await returns_by_a_snapshot(old)
+        assert not await recovers_from_snapshot(old)
         assert "knows none of its" in str(old.failure)
 
     play("1+3", scenario)

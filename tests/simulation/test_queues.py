@@ -3,7 +3,7 @@
 from functools import cache
 
 import pytest
-from simulation.other_processes import told_elsewhere
+from simulation.other_processes import output_of_subprocess
 
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.queues.parameters import BRANCHES
@@ -38,5 +38,5 @@ def test_every_situation_occurs() -> None:
 
 
 def test_a_seed_repeats_itself_in_another_process() -> None:
-    told = told_elsewhere(["--workload", "queues", "--nodes", "3", "--seed", "0"])
-    assert f"ok, digest {run('3', 0).digest:08x}" in told
+    output = output_of_subprocess(["--workload", "queues", "--nodes", "3", "--seed", "0"])
+    assert f"ok, digest {run('3', 0).digest:08x}" in output

@@ -7,7 +7,7 @@ import sys
 from functools import cache, partial
 
 import pytest
-from simulation.other_processes import told_elsewhere
+from simulation.other_processes import output_of_subprocess
 
 from minikafka.sim import __main__ as program
 from minikafka.sim.cluster.client_history import ClientHistory
@@ -72,7 +72,7 @@ def test_seed_is_reproducible(order: Order) -> None:
 
 
 def test_seed_is_reproducible_in_another_process() -> None:
-    output = told_elsewhere(["--seed", "9", "--durability", "fsync"])
+    output = output_of_subprocess(["--seed", "9", "--durability", "fsync"])
     assert f"ok, digest {run(9, durability='fsync').digest:08x}" in output
 
 
@@ -82,7 +82,7 @@ def test_failing_seed_prints_command_to_reproduce_it(
     def fail(self: ClientHistory, topic: str, found: object) -> None:
         self._findings.violate("on purpose", topic)
 
-    monkeypatch.setattr(ClientHistory, "judge", fail)
+    monkeypatch.setattr(ClientHistory, "check_final_state", fail)
     monkeypatch.setattr(sys, "argv", ["sim", "--seed", "3", "--faults", "kill,power"])
     assert program.main() == 1
     output = capsys.readouterr().out

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     Check = Callable[[BrokerNode], Coroutine[Any, Any, None]]
 
-OTHERS = {
+NON_DEFAULT_VALUES = {
     "compression.gzip.level": "5",
     "compression.lz4.level": "5",
     "compression.type": "gzip",
@@ -66,7 +66,7 @@ OTHERS = {
 }
 
 #: of one broker, looked up at each use, read when a node starts, or not described to anybody
-ELSEWHERE = {
+TESTED_ELSEWHERE = {
     "config.providers",
     "cordoned.log.dirs",
     *(f"group.{kind}.assignment.interval.ms" for kind in ("consumer", "share", "streams")),
@@ -81,8 +81,8 @@ ELSEWHERE = {
 }
 
 
-def held(broker: Broker) -> dict[str, str | None]:
-    """The values of `OTHERS` in the objects that act by them."""
+def effective_values(broker: Broker) -> dict[str, str | None]:
+    """The values of `NON_DEFAULT_VALUES` in the objects that act by them."""
     server = broker._server
     assert server is not None
     assert server._services is not None
@@ -96,7 +96,7 @@ def held(broker: Broker) -> dict[str, str | None]:
         "num.replica.fetchers": replicas.fetcher_manager._fetcher_count,
         "producer.id.expiration.ms": log.producers.expiration_ms,
     }
-    for key in OTHERS:
+    for key in NON_DEFAULT_VALUES:
         attribute = key.replace(".", "_")
         if key.startswith("max.connection"):
             found[key] = getattr(server.listeners._server.limits, attribute)
@@ -104,14 +104,14 @@ def held(broker: Broker) -> dict[str, str | None]:
             found[key] = getattr(cleaner.settings, attribute)
     texts = {key: BrokerSettings.declarations[key].text(value) for key, value in found.items()}
     for declared in TopicSettings.declarations.values():
-        if declared.synonyms and declared.synonyms[0] in OTHERS:
+        if declared.synonyms and declared.synonyms[0] in NON_DEFAULT_VALUES:
             texts[declared.synonyms[0]] = declared.text(getattr(log.settings, declared.attribute))
     return texts
 
 
 def test_none_is_forgotten() -> None:
     dynamic = {k for k, s in BrokerSettings.declarations.items() if s.dynamic and s.acted_upon}
-    assert dynamic == OTHERS.keys() | ELSEWHERE
+    assert dynamic == NON_DEFAULT_VALUES.keys() | TESTED_ELSEWHERE
 
 
 def in_simulation(settings: dict[str, str], check: Check) -> None:
@@ -122,7 +122,7 @@ def in_simulation(settings: dict[str, str], check: Check) -> None:
 
 
 async def described(admin: Admin) -> dict[str, str | None]:
-    configs = await admin.describe_configs(ResourceType.BROKER, "1", keys=OTHERS)
+    configs = await admin.describe_configs(ResourceType.BROKER, "1", keys=NON_DEFAULT_VALUES)
     return {name: entry.value for name, entry in configs.items()}
 
 
@@ -138,15 +138,15 @@ def test_from_the_file() -> None:
         await ready(node)
         async with Admin(node.address) as admin:
             await admin.create_topic(NewTopic("topic"))
-            assert await described(admin) == OTHERS
-            assert held(await ready(node)) == OTHERS
+            assert await described(admin) == NON_DEFAULT_VALUES
+            assert effective_values(await ready(node)) == NON_DEFAULT_VALUES
 
-    in_simulation(OTHERS, check)
+    in_simulation(NON_DEFAULT_VALUES, check)
 
 
 @pytest.mark.parametrize("resource", ["", "1"])
 def test_altered_and_after_the_next_start(resource: str) -> None:
-    altered = dict(OTHERS)
+    altered = dict(NON_DEFAULT_VALUES)
     # Eligible leader replicas want one value for all brokers, always (KIP-966).
     min_isr = altered.pop("min.insync.replicas")
 
@@ -154,18 +154,18 @@ def test_altered_and_after_the_next_start(resource: str) -> None:
         await ready(node)
         async with Admin(node.address) as admin:
             await admin.create_topic(NewTopic("topic"))
-            before = held(await ready(node))
-            assert not before.items() & OTHERS.items()
+            before = effective_values(await ready(node))
+            assert not before.items() & NON_DEFAULT_VALUES.items()
             await admin.alter_configs(ResourceType.BROKER, "", {"min.insync.replicas": min_isr})
             await admin.alter_configs(ResourceType.BROKER, resource, altered)
-            assert await described(admin) == OTHERS
-            assert held(await ready(node)) == OTHERS
+            assert await described(admin) == NON_DEFAULT_VALUES
+            assert effective_values(await ready(node)) == NON_DEFAULT_VALUES
         node.crash(power=False)
         node.start()
         async with Admin(node.address) as admin:
-            assert await described(admin) == OTHERS
-            assert held(await ready(node)) == OTHERS
+            assert await described(admin) == NON_DEFAULT_VALUES
+            assert effective_values(await ready(node)) == NON_DEFAULT_VALUES
             await admin.alter_configs(ResourceType.BROKER, resource, dict.fromkeys(altered))
-            assert held(await ready(node)) == {**before, "min.insync.replicas": min_isr}
+            assert effective_values(await ready(node)) == {**before, "min.insync.replicas": min_isr}
 
     in_simulation({}, check)

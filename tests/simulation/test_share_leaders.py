@@ -14,7 +14,7 @@ from minikafka.sim.node import PORT
 from minikafka_client import Admin, NewTopic, TopicPartition
 
 BOOTSTRAP = f"b1:{PORT}"
-PLACE = TopicPartition("jobs", 0)
+PARTITION = TopicPartition("jobs", 0)
 
 
 @simulated(None, SETTINGS)
@@ -36,7 +36,7 @@ async def test_an_operator_leaves_the_start_to_the_config_again(stage):
         await queue.create(auto_offset_reset="earliest")
         await queue.put(3)
         for offset in (2, -1):
-            await admin.alter_share_group_offsets("jobs", {PLACE: offset})
+            await admin.alter_share_group_offsets("jobs", {PARTITION: offset})
         assert await (await queue.worker()).take() == [(0, 2, 1)]
 
 

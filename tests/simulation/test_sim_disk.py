@@ -12,7 +12,7 @@ from minikafka.sim.errors import ProcessGone
 from minikafka.sim.inode import PAGE, SECTOR, Loss
 
 
-def made(seed: int = 0, loss: Loss = "mixed") -> tuple[SimDisk, Disk]:
+def new_disk(seed: int = 0, loss: Loss = "mixed") -> tuple[SimDisk, Disk]:
     """A disk with an empty durable directory /d."""
     disk = SimDisk(seed)
     disk.loss = loss
@@ -31,7 +31,7 @@ async def durable_file(mount: Disk, path: str, data: bytes) -> DataFile:
 
 
 def test_a_kill_loses_nothing() -> None:
-    disk, mount = made()
+    disk, mount = new_disk()
     mount.open("/d/a").append((b"unsynced",))
     disk.crash(power=False)
     assert disk.mount().read_bytes("/d/a") == b"unsynced"
@@ -40,7 +40,7 @@ def test_a_kill_loses_nothing() -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 async def test_what_was_synced_survives_and_was_promised(seed: int) -> None:
-    disk, mount = made(seed)
+    disk, mount = new_disk(seed)
     file = await durable_file(mount, "/d/a", b"x" * 10_000)
     file.append((b"y" * 10_000,))
     assert disk.surely("/d/a") == b"x" * 10_000
@@ -53,7 +53,7 @@ async def test_what_was_synced_survives_and_was_promised(seed: int) -> None:
 async def test_the_unsynced_tail_is_lost_kept_torn_and_reordered() -> None:
     ends = set()
     for seed in range(200):
-        disk, mount = made(seed)
+        disk, mount = new_disk(seed)
         file = await durable_file(mount, "/d/a", b"x" * PAGE)
         file.append((b"1" * PAGE, b"2" * PAGE))
         disk.crash(power=True)
@@ -72,7 +72,7 @@ def _fate(page: bytes) -> str:
 async def test_a_file_whose_name_was_not_synced_may_be_gone() -> None:
     there = []
     for seed in range(20):
-        disk, mount = made(seed)
+        disk, mount = new_disk(seed)
         file = mount.open("/d/a")
         file.append((b"data",))
         await file.fsync()
@@ -84,7 +84,7 @@ async def test_a_file_whose_name_was_not_synced_may_be_gone() -> None:
 
 async def test_names_survive_in_their_order() -> None:
     for seed in range(50):
-        disk, mount = made(seed)
+        disk, mount = new_disk(seed)
         for name in "abc":
             mount.open(f"/d/{name}")
         mount.rename("/d/a", "/d/z")
@@ -98,7 +98,7 @@ async def test_a_replacement_leaves_the_old_or_the_new() -> None:
     for operation in range(1, 7):
         for moment in ("before", "within", "after"):
             for seed in range(10):
-                disk, mount = made(seed)
+                disk, mount = new_disk(seed)
                 await mount.replace_atomically("/d/a", b"old" * 3000)
                 disk.crash_at(operation, power=True, moment=moment)
                 await _replace_until_the_crash(mount)
@@ -117,14 +117,14 @@ async def _replace_until_the_crash(mount: Disk) -> None:
 async def test_a_truncation_is_undone_by_a_loss_of_power_unless_synced() -> None:
     sizes = set()
     for seed in range(30):
-        disk, mount = made(seed)
+        disk, mount = new_disk(seed)
         file = await durable_file(mount, "/d/a", b"x" * 9_000)
         file.truncate(100)
         assert disk.surely("/d/a") == b"x" * 100
         disk.crash(power=True)
         sizes.add(disk.mount().stat("/d/a").size)
     assert sizes == {100, 9_000}
-    disk, mount = made()
+    disk, mount = new_disk()
     file = await durable_file(mount, "/d/a", b"x" * 9_000)
     file.truncate(100)
     await file.fsync()
@@ -133,7 +133,7 @@ async def test_a_truncation_is_undone_by_a_loss_of_power_unless_synced() -> None
 
 
 async def test_after_a_failed_fsync_the_pages_are_lost_although_the_next_one_succeeds() -> None:
-    disk, mount = made(loss="keep")
+    disk, mount = new_disk(loss="keep")
     file = await durable_file(mount, "/d/a", b"x" * PAGE)
     file.append((b"y" * PAGE,))
     disk.fail("fsync", "/d/a")
@@ -148,7 +148,7 @@ async def test_after_a_failed_fsync_the_pages_are_lost_although_the_next_one_suc
 
 
 async def test_an_fsync_does_not_cover_what_is_written_while_it_runs() -> None:
-    disk, mount = made(loss="lose")
+    disk, mount = new_disk(loss="lose")
     disk.flush_s = 0.001
     file = await durable_file(mount, "/d/a", b"1")
     file.append((b"2",))
@@ -161,7 +161,7 @@ async def test_an_fsync_does_not_cover_what_is_written_while_it_runs() -> None:
 
 
 async def test_a_full_disk_takes_nothing_and_works_again_when_there_is_space() -> None:
-    disk, mount = made()
+    disk, mount = new_disk()
     file = mount.open("/d/a")
     file.append((b"x" * 100,))
     disk.capacity = 150
@@ -175,7 +175,7 @@ async def test_a_full_disk_takes_nothing_and_works_again_when_there_is_space() -
 
 
 def test_faults_strike_where_and_as_often_as_they_are_told() -> None:
-    disk, mount = made()
+    disk, mount = new_disk()
     mount.open("/d/b").append((b"b",))
     file = mount.open("/d/a")
     disk.fail("append", "/d/a", after=1, times=2)
@@ -188,7 +188,7 @@ def test_faults_strike_where_and_as_often_as_they_are_told() -> None:
 
 
 def test_bit_rot_is_read_and_stays() -> None:
-    disk, mount = made()
+    disk, mount = new_disk()
     mount.open("/d/a").append((b"abc",))
     disk.flip("/d/a", 1, 0x20)
     assert mount.read_bytes("/d/a") == b"aBc"
@@ -197,7 +197,7 @@ def test_bit_rot_is_read_and_stays() -> None:
 @pytest.mark.parametrize("moment", ["before", "within", "after"])
 @pytest.mark.parametrize("power", [True, False])
 def test_a_crash_point_ends_the_process_at_its_operation(moment: CrashTiming, power: bool) -> None:
-    disk, mount = made(loss="keep")
+    disk, mount = new_disk(loss="keep")
     file = mount.open("/d/a")
     disk.crash_at(2, power=power, moment=moment)
     file.append((b"1" * 3 * PAGE,))
@@ -215,7 +215,7 @@ def test_a_crash_point_ends_the_process_at_its_operation(moment: CrashTiming, po
 
 
 def test_a_lock_is_free_after_a_crash_and_the_dead_cannot_release_the_new_one() -> None:
-    disk, mount = made()
+    disk, mount = new_disk()
     old = mount.lock("/d/.lock")
     with pytest.raises(BlockingIOError):
         mount.lock("/d/.lock")
@@ -228,7 +228,7 @@ def test_a_lock_is_free_after_a_crash_and_the_dead_cannot_release_the_new_one() 
 
 def test_work_in_the_thread_goes_on_when_its_caller_is_cancelled() -> None:
     async def run() -> bytes:
-        _, mount = made()
+        _, mount = new_disk()
         replacing = asyncio.ensure_future(mount.replace_atomically("/d/a", b"data"))
         await asyncio.sleep(0)
         replacing.cancel()
@@ -241,7 +241,7 @@ def test_work_in_the_thread_goes_on_when_its_caller_is_cancelled() -> None:
 
 def test_one_seed_one_outcome() -> None:
     def outcome(seed: int) -> list[tuple[str, bytes]]:
-        disk, mount = made(seed)
+        disk, mount = new_disk(seed)
         for number in range(10):
             mount.open(f"/d/{number}").append((bytes([number]) * 5_000 * number,))
         disk.crash(power=True)

@@ -4,7 +4,7 @@ more."""
 from functools import cache
 
 import pytest
-from simulation.other_processes import told_elsewhere
+from simulation.other_processes import output_of_subprocess
 
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.transactions.parameters import BRANCHES
@@ -39,5 +39,5 @@ def test_every_situation_occurs() -> None:
 
 
 def test_a_seed_repeats_itself_in_another_process() -> None:
-    told = told_elsewhere(["--workload", "transactions", "--nodes", "3", "--seed", "16"])
-    assert f"ok, digest {run('3', 16).digest:08x}" in told
+    output = output_of_subprocess(["--workload", "transactions", "--nodes", "3", "--seed", "16"])
+    assert f"ok, digest {run('3', 16).digest:08x}" in output

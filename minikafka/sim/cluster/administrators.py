@@ -48,7 +48,7 @@ class Administrator(Application):
     def __init__(self, *args: object, metadata: MetadataChecker) -> None:
         super().__init__(*args)  # type: ignore[arg-type]  # Application's arguments
         self._metadata = metadata
-        self._made = 0
+        self._topic_count = 0
 
     async def _run_once(self) -> None:
         async with Admin(
@@ -57,13 +57,13 @@ class Administrator(Application):
             while self.has_more_to_do:
                 await asyncio.sleep(0.1 + 2 * self._random())
                 try:
-                    await self._do_something(admin)
+                    await self._send_random_request(admin)
                 except BrokerError as error:
                     if error.code not in _EXPECTED and not error.retriable:
-                        sentence = f"an admin request failed unexpectedly: {error}"
-                        self._findings.violate("valid admin requests succeed", sentence)
+                        message = f"an admin request failed unexpectedly: {error}"
+                        self._findings.violate("valid admin requests succeed", message)
 
-    async def _do_something(self, admin: Admin) -> None:
+    async def _send_random_request(self, admin: Admin) -> None:
         draw = self._random()
         if self._parameters.destructive_admins and draw < 0.2:
             await self._delete_records(admin)
@@ -75,8 +75,8 @@ class Administrator(Application):
             await admin.elect_leaders(None)
 
     async def _create_and_delete(self, admin: Admin) -> None:
-        self._made += 1
-        name = f"brief-{self.name}-{self._made}"
+        self._topic_count += 1
+        name = f"brief-{self.name}-{self._topic_count}"
         before = max(self._metadata.leaders, default=0)
         await admin.create_topic(NewTopic(name, 2, configs={"segment.index.bytes": "80"}))
         if max(self._metadata.leaders, default=0) > before:
@@ -90,11 +90,11 @@ class Administrator(Application):
     async def _delete_records(self, admin: Admin) -> None:
         """Delete the records of a random partition up to a random offset."""
         topic = self._any_topic()
-        place = TopicPartition(topic.name, int(self._random() * topic.partitions))
-        found = await admin.list_offsets({place: LATEST})
-        before = int(self._random() * (found[place].offset + 1))
-        self._history.delete((place.topic, place.partition), before)
-        await admin.delete_records({place: before})
+        topic_partition = TopicPartition(topic.name, int(self._random() * topic.partitions))
+        found = await admin.list_offsets({topic_partition: LATEST})
+        before = int(self._random() * (found[topic_partition].offset + 1))
+        self._history.delete((topic_partition.topic, topic_partition.partition), before)
+        await admin.delete_records({topic_partition: before})
         self._findings.reach("records deleted")
 
     async def _reassign(self, admin: Admin) -> None:
@@ -105,8 +105,8 @@ class Administrator(Application):
         if known is None:
             return
         start = int(self._random() * len(brokers))
-        turned = [*brokers[start:], *brokers[:start]][: topic.replication_factor]
+        rotated = [*brokers[start:], *brokers[:start]][: topic.replication_factor]
         index = int(self._random() * len(known.partitions))
         cancelled = self._parameters.destructive_admins and self._random() < _CANCELLED
-        asked = None if cancelled else turned
-        await admin.alter_partition_reassignments({TopicPartition(topic.name, index): asked})
+        replicas = None if cancelled else rotated
+        await admin.alter_partition_reassignments({TopicPartition(topic.name, index): replicas})

@@ -101,17 +101,17 @@ def loading_in_chunks(size_bytes: int) -> Iterator[None]:
 def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
     """Call `reach(branch)` whenever a probe detects its event inside the `with` block."""
     with ExitStack() as stack:
-        for sighting in _PROBES:
-            found = getattr(sighting.owner, sighting.method)
-            setattr(sighting.owner, sighting.method, _watched(sighting, found, reach))
-            stack.callback(setattr, sighting.owner, sighting.method, found)
+        for probe in _PROBES:
+            found = getattr(probe.owner, probe.method)
+            setattr(probe.owner, probe.method, _watched(probe, found, reach))
+            stack.callback(setattr, probe.owner, probe.method, found)
         yield
 
 
 def _watched(
-    sighting: _Probe, method: Callable[..., Any], reach: Callable[[str], None]
+    probe: _Probe, method: Callable[..., Any], reach: Callable[[str], None]
 ) -> Callable[..., Any]:
-    branch, begins, ends = sighting.branch, sighting.begins, sighting.ends
+    branch, begins, ends = probe.branch, probe.begins, probe.ends
 
     @wraps(method)
     def call(owner: Any, *args: Any, **named: Any) -> Any:

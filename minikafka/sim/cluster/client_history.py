@@ -31,7 +31,7 @@ class Sent(NamedTuple):
     number: int
 
 
-class Place(NamedTuple):
+class RecordPosition(NamedTuple):
     """The topic, partition and offset of a record."""
 
     topic: str
@@ -53,78 +53,87 @@ class ClientHistory:
     def __init__(
         self,
         image: MetadataImage,
-        truth: PartitionChecker,
+        partition_checker: PartitionChecker,
         findings: Findings,
         note: Callable[..., None],
     ) -> None:
         self.sent: dict[bytes, Sent] = {}
-        self.acknowledged: dict[bytes, Place] = {}
-        self.read: dict[Place, bytes] = {}
+        self.acknowledged: dict[bytes, RecordPosition] = {}
+        self.read: dict[RecordPosition, bytes] = {}
         self.offsets: dict[tuple[str, TopicPartition], int] = {}
         self._deleted: dict[TopicPartition, int] = {}
-        self._must_be_gone: dict[Place, bytes] = {}
+        self._must_be_gone: dict[RecordPosition, bytes] = {}
         self.on_topic_created: Callable[[str], None] = lambda topic: None
-        self.on_record_confirmed: Callable[[bytes, Place, str], None] = lambda *record: None
+        self.on_record_confirmed: Callable[[bytes, RecordPosition, str], None] = lambda *record: (
+            None
+        )
         self._image = image
-        self._truth = truth
+        self._partition_checker = partition_checker
         self._findings = findings
         self._note = note
 
-    def may_be_lost(self, value: bytes, place: Place) -> bool:
+    def may_be_lost(self, value: bytes, position: RecordPosition) -> bool:
         """Return whether Kafka may lose this record without breaking a guarantee."""
-        topic = self._image.topics.get(place.topic)
-        key = None if topic is None else (topic.topic_id, place.partition)
-        return (key, place.offset, value) in self._truth.lost
+        topic = self._image.topics.get(position.topic)
+        key = None if topic is None else (topic.topic_id, position.partition)
+        return (key, position.offset, value) in self._partition_checker.lost
 
-    def may_be_gone(self, value: bytes, place: Place) -> bool:
+    def may_be_gone(self, value: bytes, position: RecordPosition) -> bool:
         """Return whether the record may have been lost legitimately or deleted by DeleteRecords."""
-        deleted = self._deleted.get((place.topic, place.partition), 0)
-        return place.offset < deleted or self.may_be_lost(value, place)
+        deleted = self._deleted.get((position.topic, position.partition), 0)
+        return position.offset < deleted or self.may_be_lost(value, position)
 
     @property
     def all_may_be_gone(self) -> bool:
         """Whether some records were acknowledged and all of them may have been lost or deleted."""
         acknowledged = self.acknowledged
         return bool(acknowledged) and all(
-            self.may_be_gone(value, place) for value, place in acknowledged.items()
+            self.may_be_gone(value, position) for value, position in acknowledged.items()
         )
 
-    def send(self, value: bytes, producer: str, place: TopicPartition, *, idempotent: bool) -> None:
+    def send(
+        self, value: bytes, producer: str, partition: TopicPartition, *, idempotent: bool
+    ) -> None:
         """Record that a producer is sending `value` to a partition."""
-        self.sent[value] = Sent(producer, *place, idempotent, len(self.sent))
+        self.sent[value] = Sent(producer, *partition, idempotent, len(self.sent))
 
-    def acknowledge(self, value: bytes, place: Place) -> None:
+    def acknowledge(self, value: bytes, position: RecordPosition) -> None:
         """Record an acknowledgement. With acks=all, require that the record is committed."""
-        self._note("acknowledged", name_of(value), *place)
-        self.acknowledged[value] = place
+        self._note("acknowledged", name_of(value), *position)
+        self.acknowledged[value] = position
         sent = self.sent[value]
         if sent.idempotent:
-            self._require_committed(LOST, value, place, "acknowledged")
+            self._require_committed(LOST, value, position, "acknowledged")
 
-    def see(self, place: Place, value: bytes) -> None:
+    def record_read(self, position: RecordPosition, value: bytes) -> None:
         """Record that a consumer has read `value`, and check it against the committed log."""
-        self._note("read", name_of(value), *place)
+        self._note("read", name_of(value), *position)
         if value not in self.sent:
             self._findings.violate(
-                SERVED, f"{place} contains {value[:40]!r}, which no producer sent"
+                SERVED, f"{position} contains {value[:40]!r}, which no producer sent"
             )
-        before = self.read.get(place, value)
-        if not (before == value or self.may_be_lost(before, place)):
+        before = self.read.get(position, value)
+        if not (before == value or self.may_be_lost(before, position)):
             self._findings.violate(
-                SERVED, f"the record at {place} changed from {name_of(before)} to {name_of(value)}"
+                SERVED,
+                f"the record at {position} changed from {name_of(before)} to {name_of(value)}",
             )
-        self.read[place] = value
-        self._require_committed(SERVED, value, place, "read")
+        self.read[position] = value
+        self._require_committed(SERVED, value, position, "read")
 
-    def _require_committed(self, checker: str, value: bytes, place: Place, verb: str) -> None:
-        self.on_record_confirmed(value, place, verb)
-        topic = self._image.topics.get(place.topic)
-        if topic is None or self.may_be_lost(value, place):
+    def _require_committed(
+        self, checker: str, value: bytes, position: RecordPosition, verb: str
+    ) -> None:
+        self.on_record_confirmed(value, position, verb)
+        topic = self._image.topics.get(position.topic)
+        if topic is None or self.may_be_lost(value, position):
             return
-        found = self._truth.log((topic.topic_id, place.partition)).values.get(place.offset)
+        found = self._partition_checker.log((topic.topic_id, position.partition)).values.get(
+            position.offset
+        )
         there = "nothing" if found is None else name_of(found)
-        sentence = f"{name_of(value)} was {verb} at {place}, but {there} is committed there"
-        self._findings.require(found == value, checker, sentence)
+        message = f"{name_of(value)} was {verb} at {position}, but {there} is committed there"
+        self._findings.require(found == value, checker, message)
 
     def created(self, topic: str) -> None:
         """Require that a topic is in the committed metadata once CreateTopics has succeeded."""
@@ -142,9 +151,9 @@ class ClientHistory:
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return {}
-        return dict(self._truth.log((topic.topic_id, partition[1])).high_watermarks)
+        return dict(self._partition_checker.log((topic.topic_id, partition[1])).high_watermarks)
 
-    def told_end(
+    def check_log_end(
         self, partition: TopicPartition, epoch: int, end: int, before: Mapping[int, int]
     ) -> None:
         """Check a log end offset that ListOffsets has returned.
@@ -156,13 +165,13 @@ class ClientHistory:
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return
-        log = self._truth.log((topic.topic_id, partition[1]))
+        log = self._partition_checker.log((topic.topic_id, partition[1]))
         at_least = max((known for of, known in before.items() if of <= epoch), default=0)
-        sentence = (
+        message = (
             f"ListOffsets returned {end} for {partition} in epoch {epoch}, below the earlier high "
             f"watermark {at_least}"
         )
-        self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, sentence)
+        self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, message)
 
     def delete(self, partition: TopicPartition, before: int) -> None:
         """Record that a client is about to delete the records below offset `before`."""
@@ -171,9 +180,9 @@ class ClientHistory:
     def require_deleted(self, partition: TopicPartition, before: int) -> None:
         """Require that the acknowledged records below offset `before` are absent at the end."""
         self._note("deleted", *partition, before)
-        for value, place in self.acknowledged.items():
-            if (place.topic, place.partition) == partition and place.offset < before:
-                self._must_be_gone[place] = value
+        for value, position in self.acknowledged.items():
+            if (position.topic, position.partition) == partition and position.offset < before:
+                self._must_be_gone[position] = value
 
     # -- groups -----------------------------------------------------------------------------------
 
@@ -183,89 +192,95 @@ class ClientHistory:
         key = (group, partition)
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
 
-    def judge_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
+    def check_final_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
         """Require that the coordinator's final offsets are not below the acknowledged commits."""
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
                 continue
-            sentence = (
+            message = (
                 f"group {group} committed offset {offset} for {partition}, but its offset is now "
                 f"{found.get(partition)}"
             )
-            self._findings.require(found.get(partition, -1) >= offset, GROUPS, sentence)
+            self._findings.require(found.get(partition, -1) >= offset, GROUPS, message)
 
     def _was_at_risk(self, name: str, index: int) -> bool:
         """Return whether the partition may have lost records, which lets a group reset offsets."""
         topic = self._image.topics.get(name)
-        return topic is not None and self._truth.log((topic.topic_id, index)).was_at_risk
+        return (
+            topic is not None and self._partition_checker.log((topic.topic_id, index)).was_at_risk
+        )
 
     def _offsets_may_be_lost(self) -> bool:
         topic = self._image.topics.get("__consumer_offsets")
         return topic is not None and any(
-            self._truth.log((topic.topic_id, index)).was_at_risk for index in topic.partitions
+            self._partition_checker.log((topic.topic_id, index)).was_at_risk
+            for index in topic.partitions
         )
 
     # -- final checks -----------------------------------------------------------------------------
 
-    def judge(self, topic: str, found: dict[Place, bytes]) -> None:
+    def check_final_state(self, topic: str, found: dict[RecordPosition, bytes]) -> None:
         """Compare the final content of a topic with the records that were sent, acknowledged and
         read.
         """
-        verdict = self._findings
-        places: dict[bytes, Place] = {}
-        once = self._without_returned(found)
-        for place, value in once.items():
+        positions: dict[bytes, RecordPosition] = {}
+        once = self._without_restored_duplicates(found)
+        for position, value in once.items():
             name, sent = name_of(value), self.sent.get(value)
             if sent is None:
-                verdict.violate(ORDER, f"{place} contains {name}, which no producer sent")
+                self._findings.violate(ORDER, f"{position} contains {name}, which no producer sent")
             if sent is not None and sent.idempotent:
-                twice = f"{name} is duplicated at {places.get(value)} and at {place}"
-                verdict.require(value not in places, ORDER, twice)
-            places[value] = place
-            if self._must_be_gone.get(place) == value:
-                verdict.violate(DELETED, f"{name} was deleted, but is back at {place}")
-        for value, place in self.acknowledged.items():
-            idempotent = self.sent[value].idempotent and not self.may_be_gone(value, place)
-            if place.topic == topic and idempotent:
-                kept = found.get(place) == value
+                twice = f"{name} is duplicated at {positions.get(value)} and at {position}"
+                self._findings.require(value not in positions, ORDER, twice)
+            positions[value] = position
+            if self._must_be_gone.get(position) == value:
+                self._findings.violate(DELETED, f"{name} was deleted, but is back at {position}")
+        for value, position in self.acknowledged.items():
+            idempotent = self.sent[value].idempotent and not self.may_be_gone(value, position)
+            if position.topic == topic and idempotent:
+                kept = found.get(position) == value
                 if not kept:
-                    verdict.violate(LOST, f"{name_of(value)}, acknowledged at {place}, is lost")
-        for place, value in self.read.items():
-            if place.topic == topic and not self.may_be_gone(value, place):
-                kept = found.get(place) == value
+                    self._findings.violate(
+                        LOST, f"{name_of(value)}, acknowledged at {position}, is lost"
+                    )
+        for position, value in self.read.items():
+            if position.topic == topic and not self.may_be_gone(value, position):
+                kept = found.get(position) == value
                 if not kept:
-                    verdict.violate(SERVED, f"{name_of(value)}, read at {place}, is lost")
-        self._judge_order(once)
+                    self._findings.violate(SERVED, f"{name_of(value)}, read at {position}, is lost")
+        self._check_order(once)
 
-    def _without_returned(self, found: dict[Place, bytes]) -> dict[Place, bytes]:
+    def _without_restored_duplicates(
+        self, found: dict[RecordPosition, bytes]
+    ) -> dict[RecordPosition, bytes]:
         """Return `found` without the duplicates that Kafka cannot detect.
 
         Such a duplicate arises when a power loss removes a record, the producer sends the record
         again, and a later power loss restores the first copy.
         """
-        last = {found[place]: place for place in sorted(found)}
+        last = {found[position]: position for position in sorted(found)}
         return {
-            place: value
-            for place, value in found.items()
-            if last[value] == place or not self._may_have_come_back(place)
+            position: value
+            for position, value in found.items()
+            if last[value] == position or not self._may_have_been_restored(position)
         }
 
-    def _may_have_come_back(self, place: Place) -> bool:
-        topic = self._image.topics.get(place.topic)
+    def _may_have_been_restored(self, position: RecordPosition) -> bool:
+        topic = self._image.topics.get(position.topic)
         if topic is None:
             return False
-        log = self._truth.log((topic.topic_id, place.partition))
-        return log.may_have_come_back(place.offset)
+        log = self._partition_checker.log((topic.topic_id, position.partition))
+        return log.may_have_been_restored(position.offset)
 
-    def _judge_order(self, found: dict[Place, bytes]) -> None:
+    def _check_order(self, found: dict[RecordPosition, bytes]) -> None:
         last: dict[tuple[str, TopicPartition], int] = {}
-        for place in sorted(found):
-            value = found[place]
+        for position in sorted(found):
+            value = found[position]
             sent = self.sent.get(value)
             if sent is None or not sent.idempotent:
                 continue
-            key = (sent.producer, (place.topic, place.partition))
+            key = (sent.producer, (position.topic, position.partition))
             in_order = sent.number > last.get(key, -1)
-            sentence = f"{name_of(value)} at {place} is out of order"
-            self._findings.require(in_order, ORDER, sentence)
+            message = f"{name_of(value)} at {position} is out of order"
+            self._findings.require(in_order, ORDER, message)
             last[key] = sent.number

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 from minikafka.protocol.errors import ErrorCode
-from minikafka.sim.cluster.client_history import ClientHistory, Place
+from minikafka.sim.cluster.client_history import ClientHistory, RecordPosition
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.parameters import ClusterParameters, TopicPlan
 from minikafka.sim.cluster.topologies import rack_of
@@ -60,13 +60,13 @@ class Application:
             try:
                 await self._run_once()
             except ClientError as error:
-                self._heard(error)
+                self._on_error(error)
                 await asyncio.sleep(_RETRY_DELAY_S)
 
     async def _run_once(self) -> None:
         raise NotImplementedError
 
-    def _heard(self, error: ClientError) -> None:
+    def _on_error(self, error: ClientError) -> None:
         if isinstance(error, BrokerError) and error.code == ErrorCode.OFFSET_NOT_AVAILABLE:
             self._findings.reach("offset not available")
 
@@ -81,7 +81,7 @@ class Writer(Application):
 
     def __init__(self, *args: object) -> None:
         super().__init__(*args)  # type: ignore[arg-type]  # Application's arguments
-        self._lives = 0
+        self._incarnations = 0
         self._written = 0
 
     @property
@@ -92,7 +92,7 @@ class Writer(Application):
         return self._written < (self._parameters.records if self._stopped else _RECORDS_MAX)
 
     async def _run_once(self) -> None:
-        self._lives += 1
+        self._incarnations += 1
         async with Producer(
             self._bootstrap,
             acks="all" if self.idempotent else 1,
@@ -120,21 +120,21 @@ class Writer(Application):
         deliveries = []
         for _ in range(1 + int(self._random() * _BURST)):
             topic = self._any_topic()
-            place = (topic.name, int(self._random() * topic.partitions))
+            target = (topic.name, int(self._random() * topic.partitions))
             value = self._next_value()
-            name = f"{self.name}/{self._lives}"
-            self._history.send(value, name, place, idempotent=self.idempotent)
-            deliveries.append((value, producer.send(place[0], value, partition=place[1])))
+            name = f"{self.name}/{self._incarnations}"
+            self._history.send(value, name, target, idempotent=self.idempotent)
+            deliveries.append((value, producer.send(target[0], value, partition=target[1])))
         failed = False
         for value, delivery in deliveries:
             try:
                 metadata = await delivery
             except ClientError as error:
                 failed = True
-                self._heard(error)
+                self._on_error(error)
             else:
-                place3 = Place(metadata.topic, metadata.partition, metadata.offset)
-                self._history.acknowledge(value, place3)
+                position = RecordPosition(metadata.topic, metadata.partition, metadata.offset)
+                self._history.acknowledge(value, position)
         return not failed
 
     def _next_value(self) -> bytes:
@@ -170,8 +170,8 @@ class Reader(Application):
             while self.has_more_to_do and asyncio.get_running_loop().time() < until:
                 batch = await consumer.next_batch(timeout_ms=500)
                 for record in batch.records() if batch is not None else ():
-                    place = Place(record.topic, record.partition, record.offset)
-                    self._history.see(place, record.value or b"")
+                    position = RecordPosition(record.topic, record.partition, record.offset)
+                    self._history.record_read(position, record.value or b"")
 
 
 class Member(Application):
@@ -213,13 +213,13 @@ class Member(Application):
         batch = await consumer.next_batch(timeout_ms=500)
         offsets: dict[TopicPartition, int] = {}
         for record in batch.records() if batch is not None else ():
-            place = Place(record.topic, record.partition, record.offset)
-            self._history.see(place, record.value or b"")
+            position = RecordPosition(record.topic, record.partition, record.offset)
+            self._history.record_read(position, record.value or b"")
             offsets[TopicPartition(record.topic, record.partition)] = record.offset + 1
         if self._stopped and batch is None:
             # All records have been read. The last commits may have succeeded without a response, so
             # the member repeats them.
-            offsets = {place: await consumer.position(place) for place in consumer.assignment}
+            offsets = {each: await consumer.position(each) for each in consumer.assignment}
         if offsets:
             await consumer.commit(offsets)
             for (topic, partition), offset in offsets.items():
@@ -239,20 +239,26 @@ class Poller(Application):
         try:
             await cluster.start(config.connect_timeout_s)
             while self.has_more_to_do:
-                await self._ask(cluster)
+                await self._list_offsets(cluster)
                 await asyncio.sleep(0.02 + 0.3 * self._random())
         finally:
             await cluster.close()
 
-    async def _ask(self, cluster: Cluster) -> None:
+    async def _list_offsets(self, cluster: Cluster) -> None:
         topic = self._any_topic()
-        places = [TopicPartition(topic.name, number) for number in range(topic.partitions)]
-        before = {place: self._history.ends(place) for place in places}
+        partitions = [TopicPartition(topic.name, number) for number in range(topic.partitions)]
+        before = {
+            topic_partition: self._history.ends(topic_partition) for topic_partition in partitions
+        }
         found: dict[TopicPartition, FoundOffset] = {}
         try:
-            await ask_leaders(cluster, dict.fromkeys(places, LATEST), found, cluster.deadline(), 0)
+            await ask_leaders(
+                cluster, dict.fromkeys(partitions, LATEST), found, cluster.deadline(), 0
+            )
         except (NotConnected, BrokerError) as error:
-            self._heard(error)
+            self._on_error(error)
             await cluster.refresh([topic.name], API_TIMEOUT_MS / 1000)
-        for place, answer in found.items():
-            self._history.told_end(place, answer.leader_epoch, answer.offset, before[place])
+        for topic_partition, answer in found.items():
+            self._history.check_log_end(
+                topic_partition, answer.leader_epoch, answer.offset, before[topic_partition]
+            )

@@ -1,7 +1,9 @@
 """A simulated cluster without a workload: its nodes, their checkers and the fault injector."""
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+import logging
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -17,8 +19,7 @@ from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.cluster.watcher import Watcher, partitions_of
-from minikafka.sim.errors import Enough, SimulationError
-from minikafka.sim.logged_exceptions import report_logged_exceptions
+from minikafka.sim.errors import SimulationError, StopSimulation
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 
@@ -29,11 +30,11 @@ SETTLES_S: Final = 20.0
 The limit is shorter than the default timeouts of 30 s, so a needless wait for one of those timeouts
 fails the seed.
 """
-_STOPS_S: Final = 60.0
+_SHUTDOWN_TIMEOUT_S: Final = 60.0
 """The time limit for a graceful shutdown, which flushes hundreds of tiny segments at up to 50 ms
 each.
 """
-_LOOK_AGAIN_S: Final = 0.1
+_POLL_INTERVAL_S: Final = 0.1
 NO_EXCEPTION: Final = "no unexpected exception is raised"
 AVAILABLE: Final = "everything is available again after the faults"
 
@@ -53,7 +54,7 @@ class ClusterOutcome(NamedTuple):
     injected: dict[str, int]
     reached: dict[str, int]
     trace: list[str]
-    story: list[tuple[float, str]]
+    timeline: list[tuple[float, str]]
 
 
 class SimCluster:
@@ -124,9 +125,9 @@ class SimCluster:
 
     async def recover(self) -> None:
         """Wait until every partition has a leader, a full ISR and identical replicas."""
-        await self.until(_STOPS_S, self._who_is_stopping)
-        await self.until(SETTLES_S, self.what_is_missing)
-        await self.until(SETTLES_S, self._who_is_behind)
+        await self.until(_SHUTDOWN_TIMEOUT_S, self._describe_stopping)
+        await self.until(SETTLES_S, self.describe_unavailable)
+        await self.until(SETTLES_S, self._describe_lagging)
 
     def connect(self, clients: list[str]) -> None:
         """Register the client machines whose links faults may cut, and set the network jitter."""
@@ -149,7 +150,7 @@ class SimCluster:
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):
                 loop.run_until_complete(scenario)
-        except Enough:
+        except StopSimulation:
             pass
         except SimulationError as end:
             findings.violate("the scenario runs to completion", f"{type(end).__name__}: {end}")
@@ -157,8 +158,8 @@ class SimCluster:
             for refusal in node.refusals:
                 findings.violate("a broker can restart after any crash", refusal)
         for error in loop.errors:
-            sentence = f"{error['message']}: {error.get('exception')!r}"
-            findings.violate(NO_EXCEPTION, sentence)
+            message = f"{error['message']}: {error.get('exception')!r}"
+            findings.violate(NO_EXCEPTION, message)
 
     def outcome(
         self, seed: int, schedule: list[Fault], acknowledged: int, lost: int
@@ -177,7 +178,7 @@ class SimCluster:
             injected=self.fault_injector.injected,
             reached=self.findings.reached,
             trace=self.loop.trace or [],
-            story=self.findings.story,
+            timeline=self.findings.timeline,
         )
 
     # -- waiting ----------------------------------------------------------------------------------
@@ -193,12 +194,12 @@ class SimCluster:
             if self.loop.time() > deadline:
                 self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {reason}")
                 return
-            await asyncio.sleep(_LOOK_AGAIN_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def within(
-        self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], sentence: str
+        self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], message: str
     ) -> None:
-        """Wait for `tasks`. Report the violation `sentence` if they take longer than
+        """Wait for `tasks`. Report the violation `message` if they take longer than
         `at_most_s`.
         """
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
@@ -207,18 +208,18 @@ class SimCluster:
                 self.findings.violate(NO_EXCEPTION, f"a client has failed: {error!r}")
         if late:
             waiting = self.loop.waiting()
-            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {sentence}: {waiting}")
+            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {message}: {waiting}")
 
     def who_is_down(self) -> str:
         """Describe the nodes that are starting, stopping or down. Return "" if all are serving."""
         down = [node_id for node_id, node in self.nodes.items() if not node.is_serving]
         return f"nodes {down} are down" if down else ""
 
-    def _who_is_stopping(self) -> str:
+    def _describe_stopping(self) -> str:
         stopping = [node_id for node_id, node in self.nodes.items() if node.is_stopping]
         return f"nodes {stopping} are still shutting down" if stopping else ""
 
-    def what_is_missing(self) -> str:
+    def describe_unavailable(self) -> str:
         """Describe up to three fenced brokers or unhealthy partitions, or return "" if there are
         none.
 
@@ -235,7 +236,7 @@ class SimCluster:
         lacking += [f"{broker} is fenced" for broker in image.brokers.values() if broker.fenced]
         return "; ".join(lacking[:3])
 
-    def _who_is_behind(self) -> str:
+    def _describe_lagging(self) -> str:
         """Describe up to three replicas whose log end or high watermark lags, or return ""."""
         ends: dict[str, dict[int, tuple[int, int]]] = {}
         behind = []
@@ -256,3 +257,31 @@ class SimCluster:
                     f"the replicas of {name} differ in (log end, high watermark): {found}"
                 )
         return "; ".join(behind[:3])
+
+
+class _ExceptionReporter(logging.Handler):
+    def __init__(self, report: Callable[[str], None]) -> None:
+        super().__init__(logging.ERROR)
+        self._report = report
+
+    def emit(self, record: logging.LogRecord) -> None:
+        error = record.exc_info[1] if record.exc_info else None
+        if isinstance(error, Exception) and not isinstance(error, OSError):
+            self._report(f"{record.getMessage()}: {error!r}")
+
+
+@contextmanager
+def report_logged_exceptions(report: Callable[[str], None]) -> Iterator[None]:
+    """Call `report` for each exception that minikafka logs inside the `with` block.
+
+    A broker catches the exceptions of its requests and tasks. Since clients retry and nodes
+    restart, a bug that raises an exception there would otherwise go unnoticed.
+
+    `OSError` is ignored, because injected faults cause it. Logging at level ERROR must be enabled.
+    """
+    logger, handler = logging.getLogger("minikafka"), _ExceptionReporter(report)
+    logger.addHandler(handler)
+    try:
+        yield
+    finally:
+        logger.removeHandler(handler)

@@ -21,16 +21,16 @@ def watch_refused_writes(findings: Findings) -> Iterator[None]:
         is_written = apply(self, decision, now)
         if not is_written:
             findings.reach("write to a coordinator refused")
-            told = {id(waiter) for waiter, _ in decision.answers}
-            lost = waiting - told - {id(waiter) for waiter in self._shard.waiters()}
-            sentence = (
+            answered = {id(waiter) for waiter, _ in decision.answers}
+            lost = waiting - answered - {id(waiter) for waiter in self._shard.waiters()}
+            message = (
                 f"{self.name} dropped {len(lost)} unrelated requests, and now answers requests "
                 f"with error {self.unavailable}"
             )
             findings.require(
                 not lost and self.unavailable is None,
                 "a rejected write affects no other request",
-                sentence,
+                message,
             )
         return is_written
 

@@ -18,7 +18,7 @@ from minikafka.sim.disk import CrashTiming
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, BrokerNode
 
-_MOMENTS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
+_CRASH_TIMINGS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 _OPERATIONS_MAX: Final = 60
 _SLOWER: Final = 20
 _MANY_BYTES: Final = 1 << 40
@@ -88,19 +88,19 @@ class FaultInjector:
         while True:
             await node.down.wait()
             await asyncio.sleep(max(0.001, random() * self._parameters.restart_s))
-            if node.failure is not None or node.disk.pretends:
+            if node.failure is not None or node.disk.has_failed_fsync:
                 # A disk failure reboots the whole machine, because after a failed fsync the page
                 # cache contains data that is not on disk.
                 node.disk.heal()
                 node.before_power_loss()
                 node.disk.crash(power=True)
                 node.after_crash(True)
-            self._findings.tell(f"{node.machine.name} starts")
+            self._findings.log_event(f"{node.machine.name} starts")
             node.start()
 
     # -- choosing the node ------------------------------------------------------------------------
 
-    def _victim(self, fault: Fault, random: Callable[[], float]) -> BrokerNode:
+    def _choose_node(self, fault: Fault, random: Callable[[], float]) -> BrokerNode:
         image, nodes = self._metadata.image, list(self._nodes)
         found = NO_LEADER
         partitions = [(topic.name, p) for topic, _, p in image.partitions()]
@@ -128,18 +128,18 @@ class FaultInjector:
             await self.aim(random)
         self._active += 1
         if fault.kind in self.workload_faults:
-            self._findings.tell(f"{fault.kind} (fault {fault.number})")
+            self._findings.log_event(f"{fault.kind} (fault {fault.number})")
             await self.workload_faults[fault.kind](random)
         else:
-            await self._strike(fault, random)
+            await self._inject_into_node(fault, random)
         self._active -= 1
         self._last_ended_s = self._loop.now
 
-    async def _strike(self, fault: Fault, random: Callable[[], float]) -> None:
-        node = self._victim(fault, random)
+    async def _inject_into_node(self, fault: Fault, random: Callable[[], float]) -> None:
+        node = self._choose_node(fault, random)
         machine, kind = node.machine.name, fault.kind
         self._loop.note("strikes", kind, machine)
-        self._findings.tell(f"{kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)")
+        self._findings.log_event(f"{kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)")
         strike: dict[str, Callable[[], Awaitable[None]]] = {
             "pause": lambda: self._while_paused(node, fault.for_s),
             "cut": lambda: self._while_cut(self._one_link(machine, random), fault, random),
@@ -164,7 +164,7 @@ class FaultInjector:
                 await asyncio.sleep(max(0.001, random() * fault.draw * 0.2))
         elif kind.endswith("at an operation"):
             operation = 1 + int(random() * _OPERATIONS_MAX)
-            moment = _MOMENTS[int(random() * len(_MOMENTS))]
+            moment = _CRASH_TIMINGS[int(random() * len(_CRASH_TIMINGS))]
             node.disk.crash_at(operation, power=kind.startswith("power"), moment=moment)
         elif kind == "clean stop":
             node.stop()
@@ -172,7 +172,7 @@ class FaultInjector:
             for other in self._others(machine):
                 self._loop.network.reset(machine, other)
         elif kind.startswith("failing"):
-            node.is_excused = True
+            node.had_disk_fault = True
             node.disk.fail(kind.removeprefix("failing "), LOG_DIR, error=errno.EIO)
         else:
             assert kind == "wall jump", kind
@@ -245,7 +245,7 @@ class FaultInjector:
     async def _while_full(
         self, node: BrokerNode, fault: Fault, random: Callable[[], float]
     ) -> None:
-        node.is_excused = True
+        node.had_disk_fault = True
         node.disk.capacity = node.disk.used + int(random() * 2_000)
         await asyncio.sleep(fault.for_s)
         node.disk.capacity = _MANY_BYTES

@@ -4,19 +4,45 @@ import asyncio
 from typing import Final
 
 from minikafka.protocol.types import TopicPartition
-from minikafka.sim.cluster.client_history import Place
+from minikafka.sim.cluster.client_history import RecordPosition
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
-from minikafka.sim.contents import read_to_the_ends
-from minikafka_client import Admin
-from minikafka_client.errors import ClientError
+from minikafka.sim.errors import SimulationError
+from minikafka_client import Admin, Consumer
+from minikafka_client.errors import ClientError, CorruptData
 
 _RETRY_DELAY_S: Final = 0.3
 
 
-async def read_all(bootstrap: str, topic: str) -> dict[Place, bytes]:
-    """Return the values of all records in a topic, keyed by position."""
-    found = await read_to_the_ends(bootstrap, topic, API_TIMEOUT_MS)
-    return {Place(topic, *at): value for at, value in found.items()}
+async def read_all(bootstrap: str, topic: str) -> dict[RecordPosition, bytes]:
+    """Return the values of all records in a topic by position, retrying until the read succeeds.
+
+    Raises `SimulationError` if a batch is corrupt.
+    """
+    while True:
+        try:
+            return await _read_once(bootstrap, topic)
+        except CorruptData as error:
+            raise SimulationError(f"topic {topic} contains a corrupt batch: {error}") from error
+        except ClientError:
+            await asyncio.sleep(_RETRY_DELAY_S)
+
+
+async def _read_once(bootstrap: str, topic: str) -> dict[RecordPosition, bytes]:
+    found: dict[RecordPosition, bytes] = {}
+    async with Consumer(bootstrap, start="earliest", api_timeout_ms=API_TIMEOUT_MS) as consumer:
+        partitions = [(topic, number) for number in await consumer.partitions(topic)]
+        ends = await consumer.end_offsets(partitions)
+        starts = await consumer.beginning_offsets(partitions)
+        unread = [each for each in ends if ends[each] > starts[each]]
+        consumer.assign(partitions)
+        while unread:
+            batch = await consumer.next_batch(timeout_ms=API_TIMEOUT_MS)
+            if batch is None:
+                raise ClientError("Fetch returned no records below the log end offset")
+            for record in batch.records():
+                found[RecordPosition(topic, record.partition, record.offset)] = record.value or b""
+            unread = [each for each in unread if await consumer.position(each) < ends[each]]
+    return found
 
 
 async def offsets_of(bootstrap: str, group: str) -> dict[TopicPartition, int]:
@@ -24,7 +50,7 @@ async def offsets_of(bootstrap: str, group: str) -> dict[TopicPartition, int]:
     while True:
         try:
             async with Admin(bootstrap, api_timeout_ms=API_TIMEOUT_MS) as admin:
-                told = await admin.list_group_offsets(group)
-                return {(place.topic, place.partition): at for place, at in told.items()}
+                offsets = await admin.list_group_offsets(group)
+                return {(each.topic, each.partition): offset for each, offset in offsets.items()}
         except ClientError:
             await asyncio.sleep(_RETRY_DELAY_S)

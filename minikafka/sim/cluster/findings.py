@@ -52,13 +52,13 @@ BRANCHES: Final = (
     "group rebalanced",
     "consumer sent to a follower",
 )
-_TOLD_MAX: Final = 200
+_VIOLATIONS_MAX: Final = 200
 
 
 class Findings:
     """The violations and branch counts of one seed.
 
-    `story` is the timeline of the run. It has a (seconds, description) pair for each notable event.
+    `timeline` has a (seconds, description) pair for each notable event.
     """
 
     def __init__(
@@ -66,28 +66,28 @@ class Findings:
     ) -> None:
         self.on_violation: Callable[[], None] = lambda: None
         self._branches = frozenset(branches)
-        self.story: list[tuple[float, str]] = []
+        self.timeline: list[tuple[float, str]] = []
         self._now = now
         self.violations: list[str] = []
         self.reached: dict[str, int] = {}
         self._note = note
 
-    def violate(self, checker: str, sentence: str) -> None:
+    def violate(self, checker: str, message: str) -> None:
         """Report a violated guarantee. Only the first 200 violations are kept."""
-        self._note("violation", checker, sentence)
-        self.tell(f"VIOLATION {checker}: {sentence}")
-        if len(self.violations) < _TOLD_MAX:
-            self.violations.append(f"{checker}: {sentence}")
+        self._note("violation", checker, message)
+        self.log_event(f"VIOLATION {checker}: {message}")
+        if len(self.violations) < _VIOLATIONS_MAX:
+            self.violations.append(f"{checker}: {message}")
         self.on_violation()
 
-    def require(self, holds: bool, checker: str, sentence: str) -> None:
+    def require(self, holds: bool, checker: str, message: str) -> None:
         """Report a violation unless `holds` is true."""
         if not holds:
-            self.violate(checker, sentence)
+            self.violate(checker, message)
 
-    def tell(self, sentence: str) -> None:
-        """Add an event to the timeline that `--story` prints."""
-        self.story.append((self._now(), sentence))
+    def log_event(self, message: str) -> None:
+        """Add an event to the timeline that `--timeline` prints."""
+        self.timeline.append((self._now(), message))
 
     def reach(self, branch: str) -> None:
         """Count an occurrence of the situation named `branch`."""

@@ -98,7 +98,7 @@ def log_end(disk: SimDisk, directory: str) -> int:
     return end
 
 
-def sure_end(disk: SimDisk, directory: str) -> int:
+def durable_end(disk: SimDisk, directory: str) -> int:
     """Return the offset below which every batch would survive a power loss right now."""
     end = 0
     for base, node in segments(disk, directory):
@@ -113,7 +113,7 @@ def sure_end(disk: SimDisk, directory: str) -> int:
     return end
 
 
-def surely_has_identity(disk: SimDisk, directory: str) -> bool:
+def has_durable_topic_id(disk: SimDisk, directory: str) -> bool:
     """Return whether the file partition.metadata would survive a power loss right now.
 
     After a restart, the broker does not use a log that has lost its topic id.

@@ -30,16 +30,16 @@ from minikafka_client import Admin, NewTopic
 
 GROWN, REPLACED = "empty voters added", "a majority of disks replaced"
 ONE_REPLACED, ONE_STALE = "one disk replaced", "an old copy put back"
-MISHAPS: Final = (GROWN, REPLACED, ONE_REPLACED, ONE_STALE)
+DISK_FAULTS: Final = (GROWN, REPLACED, ONE_REPLACED, ONE_STALE)
 _EVIDENCE: Final = {
     "another batch at a committed offset": "without the batch",
     "a majority in a past epoch": "a majority follows",
     "a snapshot of another history": "snapshot",
 }
-BRANCHES: Final = (*MISHAPS, *_EVIDENCE)
+BRANCHES: Final = (*DISK_FAULTS, *_EVIDENCE)
 KEPT: Final = "committed metadata is never given up"
-_SHAPES: Final = ("3", "3", "3+3", "1+3", "5")
-_MEETING_S: Final = 6.0
+_TOPOLOGIES: Final = ("3", "3", "3+3", "1+3", "5")
+_CONFLICT_WAIT_S: Final = 6.0
 _SHORT_LOG: Final = {
     "metadata.log.max.record.bytes.between.snapshots": "300",
     "metadata.max.retention.bytes": "1",
@@ -47,45 +47,45 @@ _SHORT_LOG: Final = {
 
 
 class LostDisksScenario:
-    """A scenario in which one kind of disk loss affects the nodes in `_victims`."""
+    """A scenario in which one kind of disk loss affects the nodes in `_affected`."""
 
-    def __init__(self, cluster: SimCluster, mishap: str, random: Random) -> None:
+    def __init__(self, cluster: SimCluster, disk_fault: str, random: Random) -> None:
         self._cluster, self._nodes, self._findings = cluster, cluster.nodes, cluster.findings
-        self._mishap = mishap
+        self._disk_fault = disk_fault
         self._random = random
         self._new_ids = cluster.loop.stream("new disks")
         self._plans = {plan.node_id: plan for plan in TOPOLOGIES[cluster.parameters.topology]}
         self._voters = [node_id for node_id, plan in self._plans.items() if plan.is_controller]
         self._majority = len(self._voters) // 2 + 1
-        first = {GROWN: 1, REPLACED: len(self._voters) - self._majority}.get(mishap, -1)
-        self._victims = self._voters[first:]
-        self._survivors = [node_id for node_id in self._nodes if node_id not in self._victims]
-        self._formatted = {node_id: self._nodes[node_id].copy_files() for node_id in self._victims}
+        first = {GROWN: 1, REPLACED: len(self._voters) - self._majority}.get(disk_fault, -1)
+        self._affected = self._voters[first:]
+        self._survivors = [node_id for node_id in self._nodes if node_id not in self._affected]
+        self._formatted = {node_id: self._nodes[node_id].copy_files() for node_id in self._affected}
         self._topics: set[str] = set()
 
     async def run(self) -> None:
-        self._findings.reach(self._mishap)
-        founders = self._survivors if self._mishap == GROWN else list(self._nodes)
+        self._findings.reach(self._disk_fault)
+        founders = self._survivors if self._disk_fault == GROWN else list(self._nodes)
         self._configure_voters([voter for voter in self._voters if voter in founders])
         await self._start(founders)
-        stale = self._nodes[self._victims[0]].copy_files()
+        stale = self._nodes[self._affected[0]].copy_files()
         self._topics = await self._make_history(founders, "old")
         await self._until_known(founders)
-        if self._mishap in (ONE_REPLACED, ONE_STALE):
-            await self._stop(self._victims)
+        if self._disk_fault in (ONE_REPLACED, ONE_STALE):
+            await self._stop(self._affected)
             self._replace_disks()
-            if self._mishap == ONE_STALE:
-                self._nodes[self._victims[0]].replace_files(stale)
-            await self._start(self._victims)
+            if self._disk_fault == ONE_STALE:
+                self._nodes[self._affected[0]].replace_files(stale)
+            await self._start(self._affected)
         else:
-            await self._meet_another_history()
-            await self._take_the_way_out()
+            await self._create_conflicting_history()
+            await self._recover_as_documented()
         await self._until_known(self._nodes)
 
     # -- the disk loss ----------------------------------------------------------------------------
 
-    async def _meet_another_history(self) -> None:
-        keeps_observers = self._mishap == REPLACED and self._random() < 0.5
+    async def _create_conflicting_history(self) -> None:
+        keeps_observers = self._disk_fault == REPLACED and self._random() < 0.5
         await self._stop(self._voters if keeps_observers else self._nodes)
         for node in (self._nodes[node_id] for node_id in self._survivors):
             # Apache Kafka does not write the committed offset file, so some nodes start without it.
@@ -96,19 +96,19 @@ class LostDisksScenario:
         folders = {node_id: self._partitions(node_id) for node_id in self._survivors}
         self._configure_voters(self._voters)
         self._replace_disks()
-        await self._start(self._victims)
-        await self._make_history(self._victims, "new")
+        await self._start(self._affected)
+        await self._make_history(self._affected, "new")
         for _ in range(2):
             self._start_soon(self._survivors)
-            await asyncio.sleep(_MEETING_S)
+            await asyncio.sleep(_CONFLICT_WAIT_S)
             for node_id in self._survivors:
                 known, kept = self._known_topics(node_id), self._partitions(node_id)
-                sentence = (
+                message = (
                     f"node {node_id} changed its topics to {known} or its partition directories "
                     f"to {kept}"
                 )
-                is_loyal = known in (None, self._topics) and kept == folders[node_id]
-                self._findings.require(is_loyal, KEPT, sentence)
+                is_unchanged = known in (None, self._topics) and kept == folders[node_id]
+                self._findings.require(is_unchanged, KEPT, message)
             self._require_conflict()
             await self._stop(self._survivors)
 
@@ -123,15 +123,17 @@ class LostDisksScenario:
             if "Stop all nodes" in str(node.failure)
             and node.disk.mount().exists(f"{DIRECTORY}/{CONFLICT_FILE}")
         }
-        is_told = any(stopped.keys() >= set(side) for side in (self._survivors, self._victims))
+        has_side_stopped = any(
+            stopped.keys() >= set(side) for side in (self._survivors, self._affected)
+        )
         self._findings.require(
-            is_told,
+            has_side_stopped,
             KEPT,
             f"only nodes {sorted(stopped)} stopped and reported the metadata conflict",
         )
         for node_id, text in stopped.items():
             self._nodes[node_id].refusals.clear()
-            is_named = node_id in self._victims or min(self._topics) in text
+            is_named = node_id in self._affected or min(self._topics) in text
             self._findings.require(
                 is_named, KEPT, f"the error message of node {node_id} does not list its topics"
             )
@@ -139,17 +141,17 @@ class LostDisksScenario:
                 if words in text:
                     self._findings.reach(branch)
 
-    async def _take_the_way_out(self) -> None:
+    async def _recover_as_documented(self) -> None:
         """Recover the cluster with the procedure in docs/durability.md."""
         await self._stop(self._nodes)
         self._replace_disks()
-        missing = self._majority - (len(self._voters) - len(self._victims))
-        if self._victims == self._voters:  # Only the brokers still have the metadata.
-            controller, broker = self._nodes[self._victims[0]], self._nodes[self._survivors[0]]
+        missing = self._majority - (len(self._voters) - len(self._affected))
+        if self._affected == self._voters:  # Only the brokers still have the metadata.
+            controller, broker = self._nodes[self._affected[0]], self._nodes[self._survivors[0]]
             log = {path: data for path, data in broker.copy_files().items() if DIRECTORY in path}
             controller.replace_files(controller.copy_files() | log)
-        await self._start([*self._survivors, *self._victims[:missing]])
-        await self._start(self._victims[missing:])
+        await self._start([*self._survivors, *self._affected[:missing]])
+        await self._start(self._affected[missing:])
 
     def _replace_disks(self) -> None:
         """Give each affected voter a freshly formatted directory.
@@ -165,7 +167,7 @@ class LostDisksScenario:
             self._nodes[node_id].replace_files(files)
 
     def _configure_voters(self, voters: Sequence[int]) -> None:
-        if self._mishap == GROWN:
+        if self._disk_fault == GROWN:
             listed = ",".join(f"{v}@{self._plans[v].machine}:{CONTROLLER_PORT}" for v in voters)
             for node_id in (*self._survivors, *voters):
                 self._nodes[node_id].configure({"controller.quorum.voters": listed})
@@ -200,12 +202,12 @@ class LostDisksScenario:
                 self._nodes[node_id].start()
 
     async def _start(self, node_ids: Collection[int]) -> None:
-        def who_waits() -> str:
+        def describe_starting() -> str:
             waiting = [each for each in node_ids if self._known_topics(each) is None]
             return f"nodes {waiting} have not started" if waiting else ""
 
         self._start_soon(node_ids)
-        await self._cluster.until(SETTLES_S, who_waits)
+        await self._cluster.until(SETTLES_S, describe_starting)
 
     async def _stop(self, node_ids: Collection[int]) -> None:
         """Stop each node by a randomly chosen method: graceful shutdown, kill or power loss."""
@@ -219,7 +221,7 @@ class LostDisksScenario:
             await node.down.wait()
 
     async def _until_known(self, node_ids: Collection[int]) -> None:
-        def who_differs() -> str:
+        def describe_differences() -> str:
             known = {node_id: self._known_topics(node_id) for node_id in node_ids}
             return (
                 ""
@@ -227,7 +229,7 @@ class LostDisksScenario:
                 else f"the nodes do not all have the original topics: {known}"
             )
 
-        await self._cluster.until(SETTLES_S, who_differs)
+        await self._cluster.until(SETTLES_S, describe_differences)
 
     def _known_topics(self, node_id: int) -> set[str] | None:
         """Return the node's topics, or None unless it is serving and has caught up with a
@@ -248,7 +250,7 @@ def run_lost_disks(
     *,
     topology: str | None = None,
     order: Order = "hosts",
-    faults: Sequence[str] = MISHAPS,
+    faults: Sequence[str] = DISK_FAULTS,
     keep: Sequence[int] | None = None,
     with_trace: bool = False,
     until_violated: bool = False,
@@ -260,10 +262,10 @@ def run_lost_disks(
     with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         random = loop.stream("climate").random
-        mishap = faults[int(random() ** 2 * len(faults))] if faults else REPLACED
-        topology = topology or _SHAPES[int(random() * len(_SHAPES))]
+        disk_fault = faults[int(random() ** 2 * len(faults))] if faults else REPLACED
+        topology = topology or _TOPOLOGIES[int(random() * len(_TOPOLOGIES))]
         if sum(plan.is_controller for plan in TOPOLOGIES[topology]) == 1:
-            mishap = REPLACED
+            disk_fault = REPLACED
         parameters = ClusterParameters(
             topology,
             {
@@ -271,10 +273,10 @@ def run_lost_disks(
                 "broker.heartbeat.interval.ms": "500",
                 **(_SHORT_LOG if random() < 0.4 else {}),
             },
-            dynamic_voters=mishap != GROWN and random() < 0.3,
+            dynamic_voters=disk_fault != GROWN and random() < 0.3,
         )
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES), is_watched=False)
-        cluster.fault_injector.injected[mishap] = 1
-        scenario = LostDisksScenario(cluster, mishap, random)
+        cluster.fault_injector.injected[disk_fault] = 1
+        scenario = LostDisksScenario(cluster, disk_fault, random)
         cluster.play(scenario.run(), until_violated=until_violated)
         return cluster.outcome(seed, [], 0, 0)

@@ -23,7 +23,7 @@ class MetadataChangeChecker:
         unclean_shutdowns: UncleanShutdowns,
         findings: Findings,
     ) -> None:
-        self._truth = partitions
+        self._partition_checker = partitions
         self._unclean_shutdowns = unclean_shutdowns
         self._findings = findings
         self._partitions: dict[TopicPartition, PartitionImage] = {}
@@ -35,13 +35,13 @@ class MetadataChangeChecker:
             self._findings.reach("topic deleted")
             for key in [key for key in self._partitions if key[0] == name]:
                 del self._partitions[key]
-        for place in sorted(delta.changed_partitions):
-            after = image.partition(*place)
-            before = self._partitions.get(place)
+        for topic_partition in sorted(delta.changed_partitions):
+            after = image.partition(*topic_partition)
+            before = self._partitions.get(topic_partition)
             if after is not None:
-                self._partitions[place] = after
+                self._partitions[topic_partition] = after
                 if before is not None and before is not after:
-                    self._changed(image, place, before, after)
+                    self._changed(image, topic_partition, before, after)
         for broker_id in sorted(delta.changed_brokers):
             self._broker_changed(image, broker_id)
 
@@ -53,7 +53,7 @@ class MetadataChangeChecker:
         before = self._fenced.get(broker_id)
         self._fenced[broker_id] = now
         if before is None or before[1] != now[1]:
-            self._findings.tell(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
+            self._findings.log_event(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
         if before is None:
             return
         if before[0] != now[0] and not before[2]:
@@ -62,7 +62,7 @@ class MetadataChangeChecker:
             self._findings.reach("broker fenced")
         if now[2] and not before[2]:
             self._findings.reach("controlled shutdown")
-            self._findings.tell(f"broker {broker_id} begins a controlled shutdown")
+            self._findings.log_event(f"broker {broker_id} begins a controlled shutdown")
 
     def _changed(
         self,
@@ -72,7 +72,7 @@ class MetadataChangeChecker:
         after: PartitionImage,
     ) -> None:
         reach = self._findings.reach
-        self._findings.tell(f"{name[0]}-{name[1]}: {_difference(before, after)}")
+        self._findings.log_event(f"{name[0]}-{name[1]}: {_difference(before, after)}")
         self._unclean_shutdowns.check_partition((image.topics[name[0]].topic_id, name[1]), after)
         if len(after.isr) < len(before.isr):
             reach("ISR shrunk")
@@ -90,11 +90,11 @@ class MetadataChangeChecker:
         if after.leader != NO_LEADER and (after.leader == before.leader or reported):
             self._joined(image, name, set(after.isr) - set(before.isr))
         if after.leader != NO_LEADER and after.leader not in after.isr:
-            sentence = (
+            message = (
                 f"broker {after.leader} leads {name[0]}-{name[1]}, but is not in the ISR "
                 f"{after.isr}"
             )
-            self._findings.violate(_FROM_THE_ISR, sentence)
+            self._findings.violate(_FROM_THE_ISR, message)
         if after.leader == before.leader:
             return
         if after.leader == NO_LEADER:
@@ -111,7 +111,7 @@ class MetadataChangeChecker:
     def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:
         key = (image.topics[name[0]].topic_id, name[1])
         for member in sorted(members):
-            self._truth.joined(key, f"{name[0]}-{name[1]}", member)
+            self._partition_checker.joined(key, f"{name[0]}-{name[1]}", member)
 
     def _elected_from_outside(
         self,
@@ -126,15 +126,15 @@ class MetadataChangeChecker:
         key = (image.topics[name[0]].topic_id, name[1])
         if may:
             self._findings.reach("unclean election")
-            self._truth.taken_over(key, f"{name[0]}-{name[1]}", after.leader)
+            self._partition_checker.elected_uncleanly(key, f"{name[0]}-{name[1]}", after.leader)
         elif last_known:
             self._findings.reach("last known leader elected")
         else:
-            sentence = (
+            message = (
                 f"broker {after.leader} was elected leader of {name[0]}-{name[1]}, but was in "
                 f"neither the ISR nor the ELR of {before}"
             )
-            self._findings.violate(_FROM_THE_ISR, sentence)
+            self._findings.violate(_FROM_THE_ISR, message)
 
 
 def _difference(before: PartitionImage, after: PartitionImage) -> str:

@@ -34,7 +34,7 @@ OnReplayed = Callable[[MetadataImage, MetadataDelta], None]
 TopicIdPartition = tuple[UUID, int]
 
 
-class _Known(NamedTuple):
+class _CommittedBatch(NamedTuple):
     next_offset: int
     epoch: int
     checksum: int
@@ -59,7 +59,7 @@ class MetadataChecker:
         self._nodes = nodes
         self._voters = voters
         self._findings = findings
-        self._batches: dict[int, _Known] = {}
+        self._batches: dict[int, _CommittedBatch] = {}
         # This maps each epoch to the largest high watermark that any node had in that epoch.
         self._committed_in: dict[int, int] = {}
         self._readers: dict[int, LogReader] = {}
@@ -68,17 +68,17 @@ class MetadataChecker:
         """Check that a new quorum leader is unique in its epoch and has all committed records."""
         first = self.leaders.setdefault(epoch, node_id)
         if first != node_id:
-            sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
-            self._findings.violate("one leader per epoch", sentence)
+            message = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
+            self._findings.violate("one leader per epoch", message)
         # Only earlier epochs count, because a node that was paused during its election may become
         # leader after its successors.
         end = max((end for of, end in self._committed_in.items() if of < epoch), default=0)
-        sentence = (
+        message = (
             f"the log of node {node_id} ends at offset {log_end_offset}, but the high watermark "
             f"was {end} before epoch {epoch}"
         )
         self._findings.require(
-            log_end_offset >= end, "the quorum leader has all committed records", sentence
+            log_end_offset >= end, "the quorum leader has all committed records", message
         )
 
     def leader_committed(self, epoch: int, end_offset: int) -> None:
@@ -91,15 +91,15 @@ class MetadataChecker:
             (k for k in reversed(self._batches.values()) if k.next_offset == end_offset), None
         )
         if last is not None and last.epoch != epoch:
-            sentence = (
+            message = (
                 f"the leader of epoch {epoch} committed up to offset {end_offset}, but the last "
                 f"committed batch is from epoch {last.epoch}"
             )
             self._findings.violate(
-                "a quorum leader commits only with a record of its epoch", sentence
+                "a quorum leader commits only with a record of its epoch", message
             )
 
-    def began(self, node_id: int) -> None:
+    def process_started(self, node_id: int) -> None:
         """Start reading a node's log from the beginning, because a new process has started
         there.
         """
@@ -114,46 +114,44 @@ class MetadataChecker:
         reader = self._readers[node_id]
         for batch in reader.below(end_offset):
             header = batch.header
-            found = _Known(
+            found = _CommittedBatch(
                 header.next_offset, header.partition_leader_epoch, zlib.crc32(batch.data)
             )
             known = self._batches.get(header.base_offset)
             if known is None and header.base_offset == self.end_offset:
                 self._commit(node_id, batch, found)
             elif known != found:
-                sentence = (
+                message = (
                     f"node {node_id} committed a different batch at offset {header.base_offset} "
                     f"of the metadata log ({found}, but other nodes have {known})"
                 )
-                self._findings.violate("committed metadata never diverges", sentence)
+                self._findings.violate("committed metadata never diverges", message)
 
     def broker_epoch(self, broker_id: int) -> int:
         """Return the epoch of the broker's registration, or -1 if it is not registered."""
         broker = self.image.brokers.get(broker_id)
         return -1 if broker is None else broker.epoch
 
-    def _commit(self, node_id: int, batch: Batch, known: _Known) -> None:
+    def _commit(self, node_id: int, batch: Batch, known: _CommittedBatch) -> None:
         self._batches[batch.header.base_offset] = known
         self.end_offset = known.next_offset
-        safe = [voter for voter in self._voters if self._surely_has(voter, batch)]
+        safe = [voter for voter in self._voters if self._is_durable_on(voter, batch)]
         if len(safe) * 2 <= len(self._voters):
-            sentence = (
+            message = (
                 f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
                 f"durable only on voters {safe}"
             )
-            self._findings.violate("committed metadata is durable", sentence)
+            self._findings.violate("committed metadata is durable", message)
         try:
             self._replay(batch)
         except AssertionError as error:
-            sentence = (
+            message = (
                 f"node {node_id} committed offset {known.next_offset - 1}, which cannot be "
                 f"replayed: {error}"
             )
-            self._findings.violate(
-                "committed metadata is consistent with earlier records", sentence
-            )
+            self._findings.violate("committed metadata is consistent with earlier records", message)
 
-    def _surely_has(self, voter: int, batch: Batch) -> bool:
+    def _is_durable_on(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk
         if holds(disk, DIRECTORY, batch, surely=True):
             return True
@@ -166,7 +164,7 @@ class MetadataChecker:
         for call in self.before:
             call(self.image)
         header = batch.header
-        place = {
+        batch_fields = {
             "last_offset": header.last_offset,
             "epoch": header.partition_leader_epoch,
             "wall_ms": header.max_timestamp,
@@ -182,9 +180,9 @@ class MetadataChecker:
                     version = message.kraft_version
                 elif isinstance(message, VotersRecord):
                     self._voters = list(voter_set_of(message).ids)
-            self._loader.skip_control_batch(**place, kraft_version=version)
+            self._loader.skip_control_batch(**batch_fields, kraft_version=version)
         else:
             decoded = [decode_record(record.value or b"")[0] for record in records]
-            self._loader.replay_batch(decoded, **place, delta=delta)
+            self._loader.replay_batch(decoded, **batch_fields, delta=delta)
         for follow in self.after:
             follow(self.image, delta)

@@ -33,11 +33,11 @@ FAULTS: Final = (
     "wall jump",
     "refused writes",
 )
-_DRAWN_APART: Final = "refused writes"
+_DRAWN_SEPARATELY: Final = "refused writes"
 """This fault is drawn separately (see `refusals`), so that it does not change a seed's other
 faults.
 """
-_CALM_SHARE: Final = 0.15
+_EQUAL_SPEEDS_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
 _DESTRUCTIVE_ADMINS_SHARE: Final = 0.3
 _RACKS_SHARE: Final = 0.3
@@ -115,8 +115,8 @@ def random_parameters(
     random: Random, topology: str | None, faults: Sequence[str] = FAULTS
 ) -> ClusterParameters:
     """Draw the parameters of a seed, including a random subset of `faults`."""
-    calm = random() < _CALM_SHARE
-    usual = tuple(fault for fault in faults if fault != _DRAWN_APART)
+    has_equal_speeds = random() < _EQUAL_SPEEDS_SHARE
+    usual = tuple(fault for fault in faults if fault != _DRAWN_SEPARATELY)
     chosen = tuple(fault for fault in usual if random() < 0.4)
     drawn = list(TOPOLOGIES)[int(random() ** 2 * len(TOPOLOGIES))]
     topology = topology or drawn
@@ -128,9 +128,9 @@ def random_parameters(
         dynamic_voters=voters_are_dynamic,
         settings=_settings(random, replicas),
         topics=_topics(random, replicas),
-        flush_s=0.002 if calm else between(random, 0.0001, 0.05),
-        jitter_s=0.0003 if calm else between(random, 0.0001, 0.02),
-        rates=tuple(1.0 if calm else 0.97 + 0.06 * random() for _ in range(8)),
+        flush_s=0.002 if has_equal_speeds else between(random, 0.0001, 0.05),
+        jitter_s=0.0003 if has_equal_speeds else between(random, 0.0001, 0.02),
+        rates=tuple(1.0 if has_equal_speeds else 0.97 + 0.06 * random() for _ in range(8)),
         restart_s=between(random, 0.05, 3.0),
         faults=chosen or usual,
         fault_count=count if usual else 0,
@@ -145,7 +145,7 @@ def random_parameters(
         destructive_admins=random() < _DESTRUCTIVE_ADMINS_SHARE,
         load_bytes=1 if random() < 0.5 else 64 << 10,
         racks=random() < _RACKS_SHARE,
-        refusals=int(random() * 4) if _DRAWN_APART in faults else 0,
+        refusals=int(random() * 4) if _DRAWN_SEPARATELY in faults else 0,
     )
 
 

@@ -16,7 +16,7 @@ from minikafka.records.batch import BatchHeader
 from minikafka.records.record import decode_records
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
-from minikafka.sim.cluster.log_files import Batch, LogReader, holds, log_end, surely_has_identity
+from minikafka.sim.cluster.log_files import Batch, LogReader, has_durable_topic_id, holds, log_end
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.disk import SimDisk
@@ -26,7 +26,7 @@ _ALL: Final = 1 << 62
 _AGREE: Final = "replicas agree below the high watermark"
 
 
-class _Known(NamedTuple):
+class _CommittedBatch(NamedTuple):
     """A committed batch. `at_risk` means that Kafka may lose the batch without breaking a
     guarantee.
     """
@@ -52,7 +52,7 @@ class CommittedLog:
     __slots__ = ("batches", "deleted_end", "end_offset", "high_watermarks", "risk_epoch", "values")
 
     def __init__(self) -> None:
-        self.batches: dict[int, _Known] = {}
+        self.batches: dict[int, _CommittedBatch] = {}
         self.values: dict[int, bytes] = {}
         self.high_watermarks: dict[int, int] = {}
         self.end_offset = 0
@@ -64,7 +64,7 @@ class CommittedLog:
         """Whether the partition may have lost committed records at any time so far."""
         return self.risk_epoch >= 0
 
-    def may_have_come_back(self, offset: int) -> bool:
+    def may_have_been_restored(self, offset: int) -> bool:
         """Return whether a second power loss may have restored the record after its truncation.
 
         This can happen because a truncation is not flushed.
@@ -82,7 +82,7 @@ class CommittedLog:
     def put(self, batch: Batch, values: tuple[tuple[int, bytes], ...]) -> None:
         """Add a committed batch. `values` has an (offset, value) pair for each of its records."""
         header = batch.header
-        known = _Known(
+        known = _CommittedBatch(
             header.next_offset, header.partition_leader_epoch, header.crc, values, at_risk=False
         )
         self.batches[header.base_offset] = known
@@ -160,13 +160,13 @@ class PartitionChecker:
         """Check that a node which has become partition leader is the only leader in its epoch."""
         first = self.leaders.setdefault((key, epoch), node_id)
         if first != node_id:
-            sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of {name}"
-            self._findings.violate("one leader per epoch", sentence)
+            message = f"nodes {first} and {node_id} both lead epoch {epoch} of {name}"
+            self._findings.violate("one leader per epoch", message)
         reader = self._readers.get((node_id, key))
         if reader is not None:
             reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
-    def began(self, node_id: int) -> None:
+    def process_started(self, node_id: int) -> None:
         """Start reading a node's logs from the beginning, because a new process has started
         there.
         """
@@ -197,9 +197,9 @@ class PartitionChecker:
             reader = LogReader(*self._files(node_id, name))
             self._readers[node_id, key] = reader
         for batch in reader.below(high_watermark):
-            self._pass(node_id, key, name, batch, epoch)
+            self._check_batch(node_id, key, name, batch, epoch)
 
-    def _pass(
+    def _check_batch(
         self, node_id: int, key: TopicIdPartition, name: str, batch: Batch, epoch: int
     ) -> None:
         header, log = batch.header, self.log(key)
@@ -236,12 +236,12 @@ class PartitionChecker:
                 # This is a paused follower that learned its high watermark before the records were
                 # lost.
                 return
-            sentence = (
+            message = (
                 f"node {node_id} committed a different batch at {name} offset "
                 f"{header.base_offset} (epoch {header.partition_leader_epoch}, "
                 f"but other nodes have epoch {None if known is None else known.epoch})"
             )
-            self._findings.violate(_AGREE, sentence)
+            self._findings.violate(_AGREE, message)
             return
         self.lost.difference_update((key, *record) for record in values)
         log.put(batch, values)
@@ -253,9 +253,9 @@ class PartitionChecker:
             lost = log.at_risk(header.base_offset, image.leader_epoch)
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
-            self._require_holders(node_id, name, key, batch, image)
+            self._require_isr_has_batch(node_id, name, key, batch, image)
 
-    def _require_holders(
+    def _require_isr_has_batch(
         self, node_id: int, name: str, key: TopicIdPartition, batch: Batch, image: PartitionImage
     ) -> None:
         topic = self._metadata.image.topics_by_id[key[0]]
@@ -266,20 +266,20 @@ class PartitionChecker:
                 continue  # The broker will leave the ISR before it serves again.
             disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
-                not durable or surely_has_identity(disk, directory)
+                not durable or has_durable_topic_id(disk, directory)
             ):
                 continue
-            sentence = (
+            message = (
                 f"node {node_id} committed {name} up to offset {batch.header.next_offset}, but "
                 f"broker {member} of the ISR {image.isr} has not "
                 f"{'flushed' if durable else 'stored'} the last batch"
             )
-            self._findings.violate("every ISR member has all committed records", sentence)
+            self._findings.violate("every ISR member has all committed records", message)
         least = min(int(configs.get("min.insync.replicas", "1")), len(image.replicas))
         if 1 < least > len(image.isr) and not self.log(key).was_at_risk:
-            self._require_company(name, batch, image)
+            self._require_second_copy(name, batch, image)
 
-    def _require_company(self, name: str, batch: Batch, image: PartitionImage) -> None:
+    def _require_second_copy(self, name: str, batch: Batch, image: PartitionImage) -> None:
         """Require that a batch committed while the ISR is below min.insync.replicas has two copies.
 
         Such a batch must have been replicated before the ISR shrank, so a second replica has it
@@ -294,12 +294,12 @@ class PartitionChecker:
             if self._unclean_shutdowns.has_lost_power(broker)
             or holds(*self._files(broker, name), batch, surely=False)
         ]
-        sentence = (
+        message = (
             f"offset {batch.header.base_offset} of {name} is committed, but only brokers "
             f"{holders} of the replicas {image.replicas} have it"
         )
         self._findings.require(
-            len(holders) > 1, "no leader commits alone below min.insync.replicas", sentence
+            len(holders) > 1, "no leader commits alone below min.insync.replicas", message
         )
 
     def joined(self, key: TopicIdPartition, name: str, member: int) -> None:
@@ -310,15 +310,15 @@ class PartitionChecker:
             self.log(key).safe_end,
             log_end(*self._files(member, name)),
         )
-        sentence = (
+        message = (
             f"broker {member} joined the ISR of {name} with log end offset {end}, but records up "
             f"to offset {safe_end} are committed"
         )
         self._findings.require(
-            end >= safe_end, "every ISR member has all committed records", sentence
+            end >= safe_end, "every ISR member has all committed records", message
         )
 
-    def taken_over(self, key: TopicIdPartition, name: str, leader: int) -> None:
+    def elected_uncleanly(self, key: TopicIdPartition, name: str, leader: int) -> None:
         """Handle an unclean election by marking the records that the new leader may lose.
 
         These are all records from the first difference between its log and the committed log.
@@ -342,7 +342,7 @@ class PartitionChecker:
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:
     """Return the next offset, leader epoch and CRC, which are the first three fields of
-    `_Known`.
+    `_CommittedBatch`.
     """
     return header.next_offset, header.partition_leader_epoch, header.crc
 

@@ -54,9 +54,9 @@ class ClusterScenario:
         creating = self._start(self._make(Creator, "creator"))
         if not early:
             await cluster.within(SETTLES_S, [creating], "the topics have not been created")
-        storm = loop.create_task(cluster.fault_injector.run(schedule))
+        injecting = loop.create_task(cluster.fault_injector.run(schedule))
         tasks = [self._start(app) for app in applications]
-        await storm
+        await injecting
         loop.note("calm")
         for app in applications:
             app.stop()
@@ -73,9 +73,11 @@ class ClusterScenario:
     async def _compare(self) -> None:
         for plan in self._cluster.parameters.topics:
             found = await read_all(self._cluster.bootstrap, plan.name)
-            self.history.judge(plan.name, found)
+            self.history.check_final_state(plan.name, found)
         if self.history.offsets:
-            self.history.judge_offsets(_GROUP, await offsets_of(self._cluster.bootstrap, _GROUP))
+            self.history.check_final_offsets(
+                _GROUP, await offsets_of(self._cluster.bootstrap, _GROUP)
+            )
 
     def _applications(self) -> list[Application]:
         parameters = self._cluster.parameters
@@ -141,7 +143,7 @@ def run_cluster(
             parameters = single_broker.adapt_parameters(parameters, durability)
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         if light:
-            parameters = _lightened(parameters, schedule)
+            parameters = _with_light_traffic(parameters, schedule)
         cluster = SimCluster(loop, parameters)
         scenario = ClusterScenario(cluster, is_single_broker=is_single_broker)
         cluster.play(scenario.run(schedule), until_violated=until_violated)
@@ -150,7 +152,7 @@ def run_cluster(
         return cluster.outcome(seed, schedule, len(history.acknowledged), lost)
 
 
-def _lightened(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
+def _with_light_traffic(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
     """Return parameters that cause fewer records and fewer empty follower fetches between
     faults.
     """

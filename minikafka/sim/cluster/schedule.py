@@ -5,7 +5,7 @@ some of its faults (`--keep`, `--shrink`). Each fault has a separate random stre
 out does not change the others.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
@@ -51,3 +51,22 @@ def draw_schedule(
         faults.append(Fault(number, kind, at_s, for_s, target, random()))
     kept = [fault for fault in faults if keep is None or fault.number in keep]
     return sorted(kept, key=lambda fault: fault.at_s)
+
+
+def shrink(numbers: Sequence[int], fails: Callable[[list[int]], bool]) -> list[int]:
+    """Return a subset of the fault `numbers` for which `fails` is still true.
+
+    The search tries to remove large groups of faults first, and then smaller groups.
+    """
+    kept = list(numbers)
+    size = len(kept)
+    while size >= 1:
+        start = 0
+        while start < len(kept):
+            rest = kept[:start] + kept[start + size :]
+            if fails(rest):
+                kept = rest
+            else:
+                start += size
+        size //= 2
+    return kept

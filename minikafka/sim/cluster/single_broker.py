@@ -7,7 +7,7 @@ import asyncio
 from typing import Final, Literal
 
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
-from minikafka.sim.cluster.client_history import ClientHistory, Place, name_of
+from minikafka.sim.cluster.client_history import ClientHistory, RecordPosition, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
 from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, Random
@@ -82,7 +82,7 @@ class SingleBroker:
         self._history = history
         (self._node,) = cluster.nodes.values()
         self._durable_topics = {topic.name for topic in cluster.parameters.topics if topic.durable}
-        self._durable_records: set[tuple[Place, bytes]] = set()
+        self._durable_records: set[tuple[RecordPosition, bytes]] = set()
         self._disk_swap = asyncio.Lock()
         self._fault_count = 0
         if not cluster.parameters.dynamic_voters:
@@ -103,19 +103,21 @@ class SingleBroker:
     # -- durability -------------------------------------------------------------------------------
 
     def _require_durable_topic(self, topic: str) -> None:
-        if topic.encode() not in self._node.sure_batches(_METADATA_LOG):
+        if topic.encode() not in self._node.durable_batches(_METADATA_LOG):
             message = f"topic {topic} was created, but a power loss could undo the creation"
             self._cluster.findings.violate(DURABLE, message)
 
-    def _require_durable_record(self, value: bytes, place: Place, verb: str) -> None:
-        if place.topic not in self._durable_topics or (place, value) in self._durable_records:
+    def _require_durable_record(self, value: bytes, position: RecordPosition, verb: str) -> None:
+        if position.topic not in self._durable_topics or (position, value) in self._durable_records:
             return
-        if self._disk_swap.locked() or self._history.may_be_gone(value, place):
+        if self._disk_swap.locked() or self._history.may_be_gone(value, position):
             return  # The segment may have been unmounted or deleted since the broker responded.
-        if self._node.surely_holds(f"{place.topic}-{place.partition}", place.offset, value):
-            self._durable_records.add((place, value))
+        if self._node.is_record_durable(
+            f"{position.topic}-{position.partition}", position.offset, value
+        ):
+            self._durable_records.add((position, value))
         else:
-            message = f"{name_of(value)} was {verb} at {place}, but is not durable"
+            message = f"{name_of(value)} was {verb} at {position}, but is not durable"
             self._cluster.findings.violate(DURABLE, message)
 
     # -- storage faults ---------------------------------------------------------------------------
@@ -128,8 +130,8 @@ class SingleBroker:
         async with self._disk_swap:
             await self._kill_when_running()
             mount = self._node.disk.mount()
-            # If the disk has no partition, the broker rightly formats the empty mount point and uses
-            # it. Mounting the disk over those files would then destroy them.
+            # If the disk has no partition, the broker rightly formats the empty mount point and
+            # uses it. Mounting the disk over those files would then destroy them.
             leaves_mount_point = random() < _MOUNT_POINT_SHARE and self._is_second_disk_in_use()
             mount.rename(SECOND_LOG_DIR, _UNMOUNTED)
             if leaves_mount_point:

@@ -20,7 +20,7 @@ from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode
 
 CONTROLLER_PORT: Final = PORT + 1
-LOGIN_PORT: Final = PORT + 2
+SASL_PORT: Final = PORT + 2
 _CONTROLLER_IDS_FROM: Final = 11
 
 
@@ -43,7 +43,7 @@ def _combined(count: int) -> tuple[NodePlan, ...]:
     return tuple(NodePlan(number, f"b{number}", True, True) for number in range(1, count + 1))
 
 
-def _apart(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
+def _separate_roles(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
     return (
         *(
             NodePlan(_CONTROLLER_IDS_FROM + number, f"c{number + 1}", False, True)
@@ -55,8 +55,8 @@ def _apart(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
 
 TOPOLOGIES: Final[dict[str, tuple[NodePlan, ...]]] = {
     "3": _combined(3),
-    "3+3": _apart(3, 3),
-    "1+3": _apart(1, 3),
+    "3+3": _separate_roles(3, 3),
+    "1+3": _separate_roles(1, 3),
     "5": _combined(5),
     "4": _combined(4),
     "1": _combined(1),
@@ -77,7 +77,7 @@ def make_nodes(
 ) -> list[BrokerNode]:
     """Create and format the nodes of a cluster without starting them.
 
-    `users` can authenticate with SASL/PLAIN on the brokers' `LOGIN_PORT`. Each user's password is
+    `users` can authenticate with SASL/PLAIN on the brokers' `SASL_PORT`. Each user's password is
     the user name.
     """
     if racks:
@@ -117,8 +117,8 @@ def make_nodes(
         if racks and plan.is_broker:
             own["broker.rack"] = rack_of(plan.node_id)
         if users and plan.is_broker:
-            own["listeners"] += f",LOGIN://{plan.machine}:{LOGIN_PORT}"
-            own |= login_settings("LOGIN", users)
+            own["listeners"] += f",LOGIN://{plan.machine}:{SASL_PORT}"
+            own |= sasl_plain_settings("LOGIN", users)
             own["listener.security.protocol.map"] = (
                 "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT"
             )
@@ -131,7 +131,7 @@ def make_nodes(
     return nodes
 
 
-def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
+def sasl_plain_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
     """Return the settings that enable SASL/PLAIN on a listener, with user names as passwords."""
     prefix = f"listener.name.{listener.lower()}"
     passwords = " ".join(f'user_{user}="{user}"' for user in users)

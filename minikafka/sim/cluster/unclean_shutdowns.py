@@ -10,7 +10,7 @@ only the flushed records after a power loss.
 from collections.abc import Callable
 
 from minikafka.server.metadata.image import PartitionImage
-from minikafka.sim.cluster.log_files import sure_end, surely_has_identity
+from minikafka.sim.cluster.log_files import durable_end, has_durable_topic_id
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.node import BrokerNode
 
@@ -21,12 +21,12 @@ class UncleanShutdowns:
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], metadata: MetadataChecker) -> None:
-        self.at_risk: Callable[[TopicIdPartition, int], None] = _nobody
+        self.at_risk: Callable[[TopicIdPartition, int], None] = _ignore_risk
         self._nodes = nodes
         self._metadata = metadata
         self._died: dict[int, int] = {}  # broker id -> broker epoch
         self._lost_power: dict[int, int] = {}
-        self._sure: dict[tuple[int, TopicIdPartition], int] = {}
+        self._durable_ends: dict[tuple[int, TopicIdPartition], int] = {}
 
     def has_died(self, broker_id: int) -> bool:
         """Return whether the broker shut down uncleanly and has not registered since."""
@@ -50,8 +50,8 @@ class UncleanShutdowns:
         for topic, index, partition in self._metadata.image.partitions():
             if broker_id in partition.replicas:
                 directory = self._nodes[broker_id].partition_dir(f"{topic.name}-{index}")
-                end = sure_end(disk, directory) if surely_has_identity(disk, directory) else 0
-                self._sure[broker_id, (topic.topic_id, index)] = end
+                end = durable_end(disk, directory) if has_durable_topic_id(disk, directory) else 0
+                self._durable_ends[broker_id, (topic.topic_id, index)] = end
 
     def crashed(self, broker_id: int, power: bool) -> None:
         """Record that a broker was killed or lost power, and check the partitions that relied on
@@ -82,8 +82,10 @@ class UncleanShutdowns:
             m for m in members if m in self._died and self._lost_power.get(m) == self._died[m]
         ]
         if without_power:
-            self.at_risk(key, min(self._sure.get((member, key), 0) for member in without_power))
+            self.at_risk(
+                key, min(self._durable_ends.get((member, key), 0) for member in without_power)
+            )
 
 
-def _nobody(key: TopicIdPartition, offset: int) -> None:
+def _ignore_risk(key: TopicIdPartition, offset: int) -> None:
     """Do nothing. This is the default `at_risk` callback."""

@@ -21,7 +21,7 @@ from minikafka.sim.process import Process
 _HW: Final = "the high watermark never exceeds the log end offset"
 
 
-class _Seen(NamedTuple):
+class _ReplicaState(NamedTuple):
     """The state of a partition replica after the last callback."""
 
     high_watermark: int
@@ -42,7 +42,7 @@ _partition_state: Final = attrgetter(
 )
 
 
-class _Life:
+class _ProcessState:
     """The last observed state of one broker process."""
 
     def __init__(self, process: Process) -> None:
@@ -51,7 +51,7 @@ class _Life:
         self.committed = -1
         self.leads = False
         self.epoch = -1
-        self.partitions: dict[TopicIdPartition, _Seen] = {}
+        self.partitions: dict[TopicIdPartition, _ReplicaState] = {}
         self.partition_states: list[tuple[Any, ...]] = []
 
 
@@ -69,7 +69,7 @@ class Watcher:
         self._metadata = metadata
         self._partitions = partitions
         self._findings = findings
-        self._lives: dict[int, _Life] = {}
+        self._incarnations: dict[int, _ProcessState] = {}
 
     def __call__(self, process: Process) -> None:
         """Inspect the broker in `process` after one of its callbacks has run."""
@@ -80,18 +80,18 @@ class Watcher:
         broker = node.broker
         if broker is None:
             return
-        life = self._lives.get(node_id)
-        if life is None or life.process is not process:
-            life = self._lives[node_id] = _Life(process)
-            self._metadata.began(node_id)
-            self._partitions.began(node_id)
+        observed = self._incarnations.get(node_id)
+        if observed is None or observed.process is not process:
+            observed = self._incarnations[node_id] = _ProcessState(process)
+            self._metadata.process_started(node_id)
+            self._partitions.process_started(node_id)
         quorum = quorum_of(broker)
         if quorum is not None:
-            self._look_at_quorum(node_id, life, quorum)
+            self._inspect_quorum(node_id, observed, quorum)
         partitions = partitions_of(broker)
         states = list(map(_partition_state, partitions))
-        if states != life.partition_states:
-            before, life.partition_states = set(life.partition_states), states
+        if states != observed.partition_states:
+            before, observed.partition_states = set(observed.partition_states), states
             changed = [
                 each for each in zip(partitions, states, strict=True) if each[1] not in before
             ]
@@ -99,43 +99,45 @@ class Watcher:
             # see the decision first.
             changed.sort(key=lambda each: each[0].topic != TRANSACTION_STATE_TOPIC)
             for partition, state in changed:
-                self._look_at(node_id, life, partition, _Seen(*state[:-1]))
+                self._inspect_replica(node_id, observed, partition, _ReplicaState(*state[:-1]))
 
-    def _look_at_quorum(self, node_id: int, life: _Life, quorum: RaftManager) -> None:
+    def _inspect_quorum(self, node_id: int, observed: _ProcessState, quorum: RaftManager) -> None:
         raft = quorum.node
         leads, epoch = raft.is_leader, raft.epoch
-        if leads != life.leads or epoch != life.epoch:
+        if leads != observed.leads or epoch != observed.epoch:
             if leads:
                 self._metadata.leads(node_id, epoch, quorum.log_end_offset)
                 self._findings.reach("quorum leader elected")
-                self._findings.tell(f"controller {node_id} leads the quorum in epoch {epoch}")
-            elif life.leads:
+                self._findings.log_event(f"controller {node_id} leads the quorum in epoch {epoch}")
+            elif observed.leads:
                 self._findings.reach("quorum leader resigned or was deposed")
-                self._findings.tell(f"controller {node_id} no longer leads the quorum")
-            life.leads, life.epoch = leads, epoch
-        if raft.high_watermark > life.committed:
-            life.committed = raft.high_watermark
-            self._metadata.committed(node_id, life.committed, epoch)
+                self._findings.log_event(f"controller {node_id} no longer leads the quorum")
+            observed.leads, observed.epoch = leads, epoch
+        if raft.high_watermark > observed.committed:
+            observed.committed = raft.high_watermark
+            self._metadata.committed(node_id, observed.committed, epoch)
             if leads:
-                self._metadata.leader_committed(epoch, life.committed)
+                self._metadata.leader_committed(epoch, observed.committed)
         end = quorum.log_end_offset
-        if end < life.metadata_end:
+        if end < observed.metadata_end:
             self._findings.reach("metadata log cut")
-            self._findings.tell(f"node {node_id} truncates its metadata log to offset {end}")
-            if end < life.committed:
-                sentence = (
+            self._findings.log_event(f"node {node_id} truncates its metadata log to offset {end}")
+            if end < observed.committed:
+                message = (
                     f"node {node_id} truncated its metadata log to offset {end}, below its high "
-                    f"watermark {life.committed}"
+                    f"watermark {observed.committed}"
                 )
-                self._findings.violate("committed metadata never diverges", sentence)
-        life.metadata_end = end
+                self._findings.violate("committed metadata never diverges", message)
+        observed.metadata_end = end
 
-    def _look_at(self, node_id: int, life: _Life, partition: Partition, now: _Seen) -> None:
+    def _inspect_replica(
+        self, node_id: int, observed: _ProcessState, partition: Partition, now: _ReplicaState
+    ) -> None:
         key = (partition.topic_id, partition.index)
-        before = life.partitions.get(key)
+        before = observed.partitions.get(key)
         if now == before:
             return
-        life.partitions[key] = now
+        observed.partitions[key] = now
         name = f"{partition.topic}-{partition.index}"
         if now.is_leader and (before is None or not before.is_leader or before[4] != now[4]):
             self._leads(node_id, key, name, now)
@@ -144,25 +146,25 @@ class Watcher:
         if before is not None and now.log_end_offset < before.log_end_offset:
             self._partitions.cut(node_id, key, now.log_end_offset)
             self._findings.reach("follower cut its log")
-            sentence = f"node {node_id} truncates {name} from {before.log_end_offset} to"
-            self._findings.tell(f"{sentence} {now.log_end_offset}")
+            message = f"node {node_id} truncates {name} from {before.log_end_offset} to"
+            self._findings.log_event(f"{message} {now.log_end_offset}")
         if before is not None and now.log_start_offset > before.log_end_offset:
             self._findings.reach("follower began behind the log's start")
-        leads_anew = now.is_leader and before is not None and before[3:] != now[3:]
+        is_new_leader = now.is_leader and before is not None and before[3:] != now[3:]
         if now.high_watermark > now.log_end_offset:
-            sentence = (
+            message = (
                 f"{name} on node {node_id} has high watermark {now.high_watermark} and log end "
                 f"offset {now.log_end_offset}"
             )
-            self._findings.violate(_HW, sentence)
-        elif before is not None and (now.high_watermark > before.high_watermark or leads_anew):
+            self._findings.violate(_HW, message)
+        elif before is not None and (now.high_watermark > before.high_watermark or is_new_leader):
             # Only a high watermark that has moved is checked. A follower's checkpointed value
             # proves nothing: the records below it may predate an unclean election, and the first
             # fetch then truncates them.
             epoch = now.leader_epoch
             self._partitions.committed(node_id, key, name, now.high_watermark, epoch)
 
-    def _leads(self, node_id: int, key: TopicIdPartition, name: str, now: _Seen) -> None:
+    def _leads(self, node_id: int, key: TopicIdPartition, name: str, now: _ReplicaState) -> None:
         self._partitions.leads(node_id, key, name, now.leader_epoch)
         if now.high_watermark < now.log_end_offset:
             self._findings.reach("high watermark behind the epoch's start")

@@ -13,8 +13,8 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
+from minikafka.sim.queues.context import POISON, QueueContext
 from minikafka.sim.queues.parameters import JOBS
-from minikafka.sim.queues.stage import POISON, Stage
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 from minikafka.sim.transactions.producer import TransactionalProducer
 
@@ -27,10 +27,10 @@ class Feeder:
     the log.
     """
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
-        self._random = stage.cluster.loop.stream("feeder").random
-        self._client = ProtocolClient(stage.cluster, "feeder")
+    def __init__(self, context: QueueContext) -> None:
+        self._context = context
+        self._random = context.cluster.loop.stream("feeder").random
+        self._client = ProtocolClient(context.cluster, "feeder")
         self._numbers = count()
 
     async def run(self) -> None:
@@ -38,7 +38,7 @@ class Feeder:
         producer = TransactionalProducer(self._client, "feeder", 2, _TRANSACTION_TIMEOUT_MS)
         is_ready = False
         with closing(self._client):
-            while not (self._stage.is_calm and is_ready):
+            while not (self._context.faults_are_over and is_ready):
                 try:
                     if not is_ready:
                         await producer.initialize()
@@ -69,10 +69,10 @@ class Feeder:
         await asyncio.sleep(0.001 + _PAUSE_S * self._random())
 
     def _any_partition(self) -> int:
-        return int(self._random() * len(self._stage.queue.indexes()))
+        return int(self._random() * len(self._context.queue.indexes()))
 
     def _jobs(self) -> list[str]:
-        workload, random = self._stage.workload, self._random
+        workload, random = self._context.workload, self._random
         size = 1 + int(random() * workload.batch_size)
         kinds = [POISON if random() < workload.poison_share else b"job" for _ in range(size)]
         return [f"{kind.decode()} {next(self._numbers)}" for kind in kinds]

@@ -23,12 +23,12 @@ from minikafka.sim.queues.queue_checker import Leader, QueueChecker
 def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
     """Observe all share partition leaders inside the `with` block."""
 
-    def acquire(original: Any, fetch: DelayedShareFetch, place: Any, *rest: Any) -> Any:
-        member_id, led = fetch._session.member_id, fetch._session.partitions[place]
+    def acquire(original: Any, fetch: DelayedShareFetch, topic_partition: Any, *rest: Any) -> Any:
+        member_id, led = fetch._session.member_id, fetch._session.partitions[topic_partition]
         leader, in_flight = _leader(led), led.state.in_flight
-        ranges = original(fetch, place, *rest)
+        ranges = original(fetch, topic_partition, *rest)
         if ranges:
-            findings.tell(f"{member_id} acquires {ranges} of {JOBS}-{leader.partition}")
+            findings.log_event(f"{member_id} acquires {ranges} of {JOBS}-{leader.partition}")
             counts = {at: count for first, last, count in ranges for at in range(first, last + 1)}
             checker.delivered(leader, member_id, counts)
         if in_flight.end_offset - in_flight.start_offset >= WINDOW:
@@ -43,20 +43,24 @@ def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
         done: OnWritten,
     ) -> None:
         leader = _leader(led)
-        said = [run for batch in batches for run in runs(batch, 0)]
-        types = {at: kind for first, last, kind in said for at in range(first, last + 1)}
+        acknowledgements = [run for batch in batches for run in runs(batch, 0)]
+        types = {
+            at: kind for first, last, kind in acknowledgements for at in range(first, last + 1)
+        }
 
         def answer(error: KafkaError | None) -> None:
             if error is None:
                 checker.answered(leader, types)
             done(error)
 
-        findings.tell(f"{member_id} acknowledges {said} of {JOBS}-{leader.partition}")
+        findings.log_event(
+            f"{member_id} acknowledges {acknowledgements} of {JOBS}-{leader.partition}"
+        )
         checker.acknowledging(leader, member_id, types)
         try:
             original(led, member_id, batches, answer)
         except KafkaError as error:
-            findings.tell(f"the leader rejects the acknowledgement: {error}")
+            findings.log_event(f"the leader rejects the acknowledgement: {error}")
             findings.reach("stale acknowledgement refused")
             raise
         checker.applied(leader, member_id, types)

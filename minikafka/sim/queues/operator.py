@@ -13,6 +13,7 @@ from minikafka.protocol.messages import incremental_alter_configs as configs
 from minikafka.server.metadata.image import GROUP_RESOURCE
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import (
     EVENTS,
     EVENTS_PARTITIONS,
@@ -21,7 +22,6 @@ from minikafka.sim.queues.parameters import (
     JOBS,
     JOBS_PARTITIONS,
 )
-from minikafka.sim.queues.stage import Stage
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 from minikafka.sim.transactions.operator import Operator
 
@@ -35,9 +35,9 @@ class QueueOperator:
     `transactions` workload.
     """
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
-        self._of_cluster = Operator(stage.cluster, JOBS)
+    def __init__(self, context: QueueContext) -> None:
+        self._context = context
+        self._of_cluster = Operator(context.cluster, JOBS)
         self.faults = self._of_cluster.faults | {
             "delete records": self._delete_records,
             "alter offsets": self._alter_offsets,
@@ -48,7 +48,7 @@ class QueueOperator:
 
         In this order, every broker that knows the topic also knows the configs.
         """
-        workload = self._stage.workload
+        workload = self._context.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
         own = [
             configs.AlterableConfig(name="share.auto.offset.reset", value=workload.start),
@@ -66,7 +66,7 @@ class QueueOperator:
 
     async def _delete_records(self, random: Random) -> None:
         """Delete records up to a recent offset, where records are likely to be in flight."""
-        queue = self._stage.queue
+        queue = self._context.queue
         index = int(random() * len(queue.indexes()))
         offset = int(queue.log(index).end_offset * (1 - random() ** 2))
         partition = delete_records.DeleteRecordsPartition(partition_index=index, offset=offset)
@@ -77,12 +77,12 @@ class QueueOperator:
 
     async def _alter_offsets(self, random: Random) -> None:
         """Make the workers leave the group, and move its start offset in some partitions."""
-        stage = self._stage
+        context = self._context
         partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
-        for index in stage.queue.indexes():
+        for index in context.queue.indexes():
             if not partitions or random() < 0.7:
-                offset = int(random() * (stage.queue.log(index).end_offset + 1))
-                stage.queue.altering(index, offset)
+                offset = int(random() * (context.queue.log(index).end_offset + 1))
+                context.queue.altering(index, offset)
                 partitions.append(
                     alter.AlterShareGroupOffsetsRequestPartition(
                         partition_index=index, start_offset=offset
@@ -91,7 +91,7 @@ class QueueOperator:
         topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=JOBS, partitions=partitions)
         request = alter.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
         call = Call(Route(CONSUMER_OFFSETS_TOPIC, GROUP), request, 0, _error_of_alteration)
-        stage.alterations += 1
+        context.alterations += 1
         with closing(self._client()) as client:
             for _ in range(_ALTER_ATTEMPTS):
                 await asyncio.sleep(HEARTBEAT_S)
@@ -99,10 +99,10 @@ class QueueOperator:
                 with suppress(KafkaError):
                     await client.call_once(call)
                     break
-        stage.alterations -= 1
+        context.alterations -= 1
 
     def _client(self) -> ProtocolClient:
-        return ProtocolClient(self._stage.cluster, "operator")
+        return ProtocolClient(self._context.cluster, "operator")
 
 
 def _error_of_alteration(response: Any) -> int:

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from minikafka.sim.cluster import parameters as clusters
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
-from minikafka.sim.transactions.parameters import hasty_cluster
+from minikafka.sim.transactions.parameters import short_timeout_cluster
 
 JOBS: Final = "jobs"
 JOBS_PARTITIONS: Final = 2
@@ -69,8 +69,9 @@ class WorkloadParameters(NamedTuple):
     """The parameters of the clients in the `queues` workload.
 
     `workers` has the kind of each worker, and `threads` has the process id of each streams group
-    member. A client dies, hangs or loses its connections about every `mishap_s` seconds. A batch
-    has up to `batch_size` jobs, and the fraction `poison_share` of the jobs always fails.
+    member. A client dies, hangs or loses its connections about every `client_fault_interval_s`
+    seconds. A batch has up to `batch_size` jobs, and the fraction `poison_share` of the jobs always
+    fails.
     """
 
     workers: tuple[str, ...]
@@ -81,7 +82,7 @@ class WorkloadParameters(NamedTuple):
     delivery_limit: int
     batch_size: int
     poison_share: float
-    mishap_s: float
+    client_fault_interval_s: float
 
 
 def random_workload(random: Random) -> WorkloadParameters:
@@ -96,7 +97,7 @@ def random_workload(random: Random) -> WorkloadParameters:
         delivery_limit=2 + int(random() * 4),
         batch_size=80 if random() < 0.1 else int(between(random, 2, 12)),
         poison_share=0.04 * random(),
-        mishap_s=between(random, 0.7, 5.0),
+        client_fault_interval_s=between(random, 0.7, 5.0),
     )
 
 
@@ -105,8 +106,10 @@ def random_cluster(
 ) -> ClusterParameters:
     """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
     weights = {fault: _WEIGHTS[fault] for fault in faults}
-    hasty = hasty_cluster(random, topology, weights, lambda n: _settings(random, n, workload))
-    return hasty._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
+    parameters = short_timeout_cluster(
+        random, topology, weights, lambda n: _settings(random, n, workload)
+    )
+    return parameters._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
 
 
 def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> dict[str, float]:

@@ -69,7 +69,7 @@ class _Pass:
     """
 
     begin: int | None
-    is_judged: bool = True
+    is_checked: bool = True
     stored_start: int = -1
     deliveries: Counter[int] = field(default_factory=Counter)
     locks: dict[int, dict[object, _Lock]] = field(default_factory=lambda: defaultdict(dict))
@@ -122,7 +122,7 @@ class QueueChecker:
         """Return the current partition indexes of the queue's topic."""
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
 
-    def what_is_unfinished(self) -> str:
+    def describe_unfinished(self) -> str:
         """Describe the partitions whose stored start offset is below the log end, or return ""."""
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
@@ -163,29 +163,29 @@ class QueueChecker:
             current.begin = min(counts)
         for offset, count in counts.items():
             lock = _Lock(member_id, leader, count, now_s + LOCK_S)
-            if current.is_judged:
-                self._judge_delivery(current, offset, lock)
+            if current.is_checked:
+                self._check_delivery(current, offset, lock)
             current.deliveries[offset] += 1
             current.locks[offset][leader.replica] = lock
 
-    def _judge_delivery(self, current: _Pass, offset: int, lock: _Lock) -> None:
+    def _check_delivery(self, current: _Pass, offset: int, lock: _Lock) -> None:
         findings, leader, count = self._findings, lock.leader, lock.delivery_count
-        told = (
+        description = (
             f"{lock.member_id} received {JOBS}-{leader.partition}@{offset} with delivery count "
             f"{count}"
         )
         # A deposed leader cannot know the acknowledgements that its successor has received.
         if current.answered.get(offset, leader.leader_epoch + 1) <= leader.leader_epoch:
-            findings.violate(NOT_AGAIN, told)
-        findings.require(count <= self._workload.delivery_limit, LIMITED, told)
+            findings.violate(NOT_AGAIN, description)
+        findings.require(count <= self._workload.delivery_limit, LIMITED, description)
         for before in current.locks[offset].values():
             is_held = before.ends_s - _EARLY_S > self._cluster.loop.now
             if before.leader == leader:
                 findings.require(
-                    not is_held, ONE_HOLDER, f"{told} while {before.member_id} held the lock"
+                    not is_held, ONE_HOLDER, f"{description} while {before.member_id} held the lock"
                 )
-                sentence = f"{told}, but the previous count was {before.delivery_count}"
-                findings.require(count > before.delivery_count, LIMITED, sentence)
+                message = f"{description}, but the previous count was {before.delivery_count}"
+                findings.require(count > before.delivery_count, LIMITED, message)
                 if before.ends_s:
                     findings.reach("lock ended")
             elif is_held:
@@ -253,8 +253,8 @@ class QueueChecker:
         if self._workload.read_committed:
             is_open = any(offset in offsets for offsets in partition.undecided.values())
             is_genuine &= not is_open and offset not in partition.aborted
-        sentence = f"a worker received {value!r} for {JOBS}-{index}@{offset}"
-        self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, sentence)
+        message = f"a worker received {value!r} for {JOBS}-{index}@{offset}"
+        self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, message)
 
     def committed(self, accepted: Iterable[tuple[int, int]]) -> None:
         """Require that a leader has confirmed each (partition index, offset) that the SDK
@@ -262,11 +262,11 @@ class QueueChecker:
         """
         self._findings.reach("SDK committed")
         for index, offset in accepted:
-            sentence = (
+            message = (
                 f"the SDK reported {JOBS}-{index}@{offset} as committed, but no leader has "
                 "confirmed it"
             )
-            self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, sentence)
+            self._findings.require(offset in self._partition(index).answered, NOT_AGAIN, message)
 
     def altering(self, index: int, start_offset: int) -> None:
         """Record that the operator is requesting a new start offset.
@@ -306,7 +306,7 @@ class QueueChecker:
             for each in value.state_batches
         ]
         kind = f"snapshot of state epoch {value.state_epoch}" if is_snapshot else "update"
-        self._findings.tell(f"{JOBS}-{index}: {kind}, start {value.start_offset}, {ranges}")
+        self._findings.log_event(f"{JOBS}-{index}: {kind}, start {value.start_offset}, {ranges}")
         if is_snapshot and partition.made == (value.state_epoch, value.create_timestamp):
             self._findings.reach("state snapshot written")
         elif is_snapshot:
@@ -319,11 +319,11 @@ class QueueChecker:
         for first, last, state, _ in ranges:
             finished += range(first, last + 1) if state in FINISHED else ()
         current.stored_start = value.start_offset
-        if finished and current.is_judged:
+        if finished and current.is_checked:
             # The check is deferred, because the same callback may also have committed a marker or
             # deleted records.
             loop = self._cluster.loop
-            loop.at(loop.now, self._judge_finished, index, current, finished)
+            loop.at(loop.now, self._check_finished, index, current, finished)
 
     def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
         """Handle an initialization of the share partition's state.
@@ -338,11 +338,11 @@ class QueueChecker:
             # The pass is not checked if the offset was altered twice in one group epoch and a
             # non-member fetched in between. As in Kafka, nothing fences the leader's writes in that
             # case.
-            is_judged = before is None or (before.is_judged and not before.deliveries)
-            partition.current = _Pass(value.start_offset, is_judged)
+            is_checked = before is None or (before.is_checked and not before.deliveries)
+            partition.current = _Pass(value.start_offset, is_checked)
         partition.passes[value.state_epoch] = partition.current
 
-    def _judge_finished(self, index: int, current: _Pass, offsets: list[int]) -> None:
+    def _check_finished(self, index: int, current: _Pass, offsets: list[int]) -> None:
         aborted = self._partition(index).aborted if self._workload.read_committed else ()
         for offset in offsets:
             count = current.deliveries[offset]
@@ -355,5 +355,5 @@ class QueueChecker:
             elif offset in aborted:
                 self._findings.reach("aborted record kept back")
             else:
-                sentence = f"{JOBS}-{index}@{offset} is stored as finished after {count} deliveries"
-                self._findings.violate(NONE_SKIPPED, sentence)
+                message = f"{JOBS}-{index}@{offset} is stored as finished after {count} deliveries"
+                self._findings.violate(NONE_SKIPPED, message)

@@ -5,43 +5,43 @@ from contextlib import suppress
 from typing import Any, Final
 
 from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.queues.context import POISON, QueueContext
 from minikafka.sim.queues.parameters import GROUP, JOBS, LOCK_S
-from minikafka.sim.queues.stage import POISON, Stage
 from minikafka_client import Retry, ShareConsumer, ShareRecord, ShareService
 from minikafka_client.errors import ClientError
 
-_LOOK_EVERY_S: Final = 0.2
+_POLL_INTERVAL_S: Final = 0.2
 
 
-class _Poisonous(Exception):
+class _PoisonJobError(Exception):
     """Raised by the handler for a job that fails on every attempt."""
 
 
-async def run_consumer(stage: Stage, name: str, random: Random) -> None:
+async def run_consumer(context: QueueContext, name: str, random: Random) -> None:
     """Run a `ShareConsumer` that commits after each batch, until it fails or must stop."""
-    if not _may_work(stage):
+    if not _may_work(context):
         return
     consumer: ShareConsumer = ShareConsumer(
-        stage.cluster.bootstrap,
+        context.cluster.bootstrap,
         JOBS,
         acquire_mode="record_limit" if random() < 0.5 else "batch_optimized",
-        max_records=int(between(random, 2, 8 * stage.workload.batch_size)),
+        max_records=int(between(random, 2, 8 * context.workload.batch_size)),
         **_options(name),
     )
     with suppress(ClientError):  # The worker exits after an error and is then restarted.
         async with consumer:
-            while _may_work(stage):
-                if records := await consumer.next_batch(1000 * _LOOK_EVERY_S):
-                    await _work_off(stage, consumer, records, random)
+            while _may_work(context):
+                if records := await consumer.next_batch(1000 * _POLL_INTERVAL_S):
+                    await _process_batch(context, consumer, records, random)
 
 
-async def _work_off(
-    stage: Stage, consumer: ShareConsumer, records: list[ShareRecord], random: Random
+async def _process_batch(
+    context: QueueContext, consumer: ShareConsumer, records: list[ShareRecord], random: Random
 ) -> None:
     accepted = []
     for record in records:
-        stage.queue.processed(record.partition, record.offset, record.value)
-    await asyncio.sleep(_work_s(stage, random))
+        context.queue.processed(record.partition, record.offset, record.value)
+    await asyncio.sleep(_work_s(context, random))
     for record in records:
         if (record.value or b"").startswith(POISON):
             consumer.release(record)
@@ -50,49 +50,49 @@ async def _work_off(
             accepted.append((record.partition, record.offset))
     with suppress(ClientError):  # If the commit fails, the records may be delivered again.
         await consumer.commit()
-        stage.queue.committed(accepted)
+        context.queue.committed(accepted)
 
 
-async def run_service(stage: Stage, name: str, random: Random) -> None:
+async def run_service(context: QueueContext, name: str, random: Random) -> None:
     """Run a `ShareService` on the queue until it fails or must stop."""
 
     async def handle(record: ShareRecord) -> None:
-        stage.queue.processed(record.partition, record.offset, record.value)
-        await asyncio.sleep(_work_s(stage, random))
+        context.queue.processed(record.partition, record.offset, record.value)
+        await asyncio.sleep(_work_s(context, random))
         if (record.value or b"").startswith(POISON):
-            raise _Poisonous
+            raise _PoisonJobError
 
     async def stop_in_time() -> None:
         while True:
-            await asyncio.sleep(_LOOK_EVERY_S)
-            if not _may_work(stage):
+            await asyncio.sleep(_POLL_INTERVAL_S)
+            if not _may_work(context):
                 service.stop()
 
-    if not _may_work(stage):
+    if not _may_work(context):
         return
     service: ShareService = ShareService(
         handle,
-        stage.cluster.bootstrap,
+        context.cluster.bootstrap,
         JOBS,
-        concurrency=int(between(random, 1, 4) * stage.workload.batch_size),
+        concurrency=int(between(random, 1, 4) * context.workload.batch_size),
         retry=Retry(attempts=None, backoff_ms=20),
         drain_timeout_ms=500,
         stop_signals=(),
         **_options(name),
     )
-    stopping = stage.cluster.loop.create_task(stop_in_time())
+    stopping = context.cluster.loop.create_task(stop_in_time())
     with suppress(ClientError):
         await service.run()
     stopping.cancel()
 
 
-def _may_work(stage: Stage) -> bool:
-    return not (stage.is_over or stage.alterations)
+def _may_work(context: QueueContext) -> bool:
+    return not (context.is_over or context.alterations)
 
 
-def _work_s(stage: Stage, random: Random) -> float:
+def _work_s(context: QueueContext, random: Random) -> float:
     """Draw the duration of a job in seconds. Some jobs take longer than their record lock lasts."""
-    return 1.5 * LOCK_S if stage.chance(random, 0.05) else between(random, 0.002, 0.1)
+    return 1.5 * LOCK_S if context.chance(random, 0.05) else between(random, 0.002, 0.1)
 
 
 def _options(name: str) -> dict[str, Any]:

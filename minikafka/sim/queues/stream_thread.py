@@ -18,8 +18,8 @@ from minikafka.protocol.messages.streams_group_heartbeat import (
 from minikafka.server.coordinators.group.streams.records import ACTIVE, STANDBY
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import APPLICATION, EVENTS, HEARTBEAT_S, JOBS, SESSION_S
-from minikafka.sim.queues.stage import Stage
 from minikafka.sim.queues.task_checker import STATEFUL, STATELESS, Task, tasks_of
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
@@ -27,25 +27,25 @@ _JOIN, _LEAVE = 0, -1
 _COORDINATOR: Final = Route(CONSUMER_OFFSETS_TOPIC, APPLICATION)
 
 
-async def run_thread(process_id: str, stage: Stage, name: str, random: Random) -> None:
+async def run_thread(process_id: str, context: QueueContext, name: str, random: Random) -> None:
     """Run a stream thread, which rejoins with a new member id after it leaves or is fenced."""
-    with closing(ProtocolClient(stage.cluster, name)) as client:
+    with closing(ProtocolClient(context.cluster, name)) as client:
         for number in count():
-            if stage.is_over:
+            if context.is_over:
                 return
             member_id = f"{name}.{number}"
-            stage.tasks.joins(member_id, process_id)
+            context.tasks.joins(member_id, process_id)
             try:
-                await _be_member(stage, client, member_id, process_id, random)
+                await _run_membership(context, client, member_id, process_id, random)
             except KafkaError as error:
                 if not error.code.retriable:
-                    stage.cluster.findings.reach("thread fenced")
-            stage.tasks.runs(member_id, [])
+                    context.cluster.findings.reach("thread fenced")
+            context.tasks.runs(member_id, [])
             await asyncio.sleep(HEARTBEAT_S)
 
 
-async def _be_member(
-    stage: Stage, client: ProtocolClient, member_id: str, process_id: str, random: Random
+async def _run_membership(
+    context: QueueContext, client: ProtocolClient, member_id: str, process_id: str, random: Random
 ) -> None:
     """Join the group, send heartbeats for a while, and leave. Raises `KafkaError` on failure.
 
@@ -57,16 +57,16 @@ async def _be_member(
     response = await client.call_once(Call(_COORDINATOR, joining, 0))
     running: list[Task] = []
     given: list[Task] = []
-    while not stage.is_over and not stage.chance(random, 0.02):
+    while not context.is_over and not context.chance(random, 0.02):
         if response.active_tasks is not None:
             given = tasks_of(response.active_tasks, response.standby_tasks)
-        if not stage.chance(random, 0.4):  # Otherwise it is still closing its old tasks.
+        if not context.chance(random, 0.4):  # Otherwise it is still closing its old tasks.
             running = given
-        stage.tasks.runs(member_id, running)
+        context.tasks.runs(member_id, running)
         await asyncio.sleep(HEARTBEAT_S * (0.5 + 0.5 * random()))
         request = _heartbeat(member_id, response.member_epoch, running)
         response = await client.call(Call(_COORDINATOR, request, 0))
-    stage.tasks.runs(member_id, [])
+    context.tasks.runs(member_id, [])
     await client.call_once(Call(_COORDINATOR, _heartbeat(member_id, _LEAVE, []), 0))
 
 

@@ -65,7 +65,7 @@ class TaskChecker:
     def runs(self, member_id: str, tasks: list[Task]) -> None:
         """Record the tasks that a member is running now, and check for conflicts."""
         self._running[member_id] = tasks
-        self._judge("the members are running", self._of_members())
+        self._check("the members are running", self._of_members())
         for task in tasks:
             if task.role == STANDBY:
                 self._findings.reach("standby assigned")
@@ -80,9 +80,9 @@ class TaskChecker:
         for key, value in coordinator_records(GROUP, batch):
             if isinstance(key, StreamsGroupCurrentMemberAssignmentKey):
                 self._assignment_changed(key.member_id, value)
-        self._judge("the coordinator has written", self._written)
+        self._check("the coordinator has written", self._written)
 
-    def what_is_unsettled(self) -> str:
+    def describe_unconverged(self) -> str:
         """Describe the assignment if it has not converged, or return "" if it has.
 
         It has converged when exactly the live threads are members and they run all active and
@@ -114,7 +114,7 @@ class TaskChecker:
 
     def _assignment_changed(self, member_id: str, value: Any) -> None:
         if value is None:
-            self._findings.tell(f"{member_id} is removed")
+            self._findings.log_event(f"{member_id} is removed")
             self._written.pop(member_id, None)
             return
         kept = tasks_of(value.active_tasks, value.standby_tasks)
@@ -123,11 +123,11 @@ class TaskChecker:
         )
         self._written[member_id] = kept + revoking
         line = f"{member_id} has {kept} in epoch {value.member_epoch}"
-        self._findings.tell(f"{line}, must revoke {revoking}" if revoking else line)
+        self._findings.log_event(f"{line}, must revoke {revoking}" if revoking else line)
         if revoking:
             self._findings.reach("task revoked")
 
-    def _judge(self, source: str, tasks: Mapping[str, list[Task]]) -> None:
+    def _check(self, source: str, tasks: Mapping[str, list[Task]]) -> None:
         held = [(member_id, task) for member_id, own in tasks.items() for task in own]
         active = Counter(task for _, task in held if task.role == ACTIVE)
         in_process = Counter((self._processes[member_id], *task[1:]) for member_id, task in held)

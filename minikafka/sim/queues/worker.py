@@ -19,15 +19,15 @@ from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.sim.cluster.parameters import Random, between
+from minikafka.sim.queues.context import POISON, QueueContext
 from minikafka.sim.queues.parameters import GROUP, HEARTBEAT_S, JOBS
-from minikafka.sim.queues.stage import POISON, Stage
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 _JOIN, _LEAVE = 0, -1
 _VERSION: Final = 2
 _WORK_S: Final = 0.08
 
-Said = dict[int, dict[int, AcknowledgeType]]
+Acknowledgements = dict[int, dict[int, AcknowledgeType]]
 """Acknowledgement types by partition index and offset."""
 
 
@@ -35,20 +35,20 @@ Said = dict[int, dict[int, AcknowledgeType]]
 class _Session:
     """The worker's share session with one broker.
 
-    `held` has the acquired values by partition index and offset, with None for a gap. `said` has
-    earlier acknowledgements, which the worker may send again.
+    `held` has the acquired values by partition index and offset, with None for a gap.
+    `acknowledgements` has earlier acknowledgements, which the worker may send again.
     """
 
     epoch: int = INITIAL_EPOCH
     indexes: list[int] = field(default_factory=list)
     held: dict[int, dict[int, bytes | None]] = field(default_factory=dict)
-    said: Said = field(default_factory=dict)
+    acknowledgements: Acknowledgements = field(default_factory=dict)
 
 
-async def run_worker(stage: Stage, name: str, random: Random) -> None:
+async def run_worker(context: QueueContext, name: str, random: Random) -> None:
     """Run a worker until the seed is over or its process is killed."""
-    with closing(ProtocolClient(stage.cluster, name)) as client:
-        await Worker(stage, name, random, client).run()
+    with closing(ProtocolClient(context.cluster, name)) as client:
+        await Worker(context, name, random, client).run()
 
 
 class Worker:
@@ -56,12 +56,14 @@ class Worker:
     leader.
     """
 
-    def __init__(self, stage: Stage, name: str, random: Random, client: ProtocolClient) -> None:
-        self._stage = stage
+    def __init__(
+        self, context: QueueContext, name: str, random: Random, client: ProtocolClient
+    ) -> None:
+        self._context = context
         self._name = name
         self._random = random
         self._client = client
-        self._topic_id = stage.cluster.metadata.image.topics[JOBS].topic_id
+        self._topic_id = context.cluster.metadata.image.topics[JOBS].topic_id
         self._epoch = _JOIN
         self._heartbeat_at_s = 0.0
         self._assigned: list[int] = []
@@ -70,16 +72,16 @@ class Worker:
 
     async def run(self) -> None:
         """Send heartbeats, fetches and acknowledgements until the seed is over."""
-        stage, fetches_outside = self._stage, self._random() < 0.3
-        while not stage.is_over:
+        context, fetches_outside = self._context, self._random() < 0.3
+        while not context.is_over:
             await self._heartbeat()
-            if not stage.alterations or fetches_outside:
+            if not context.alterations or fetches_outside:
                 for broker_id, indexes in self._by_leader().items():
                     await self._visit(broker_id, indexes)
             await asyncio.sleep(0.001 + _WORK_S * self._random())
 
     async def _heartbeat(self) -> None:
-        now_s, is_out = self._stage.cluster.loop.now, self._stage.alterations > 0
+        now_s, is_out = self._context.cluster.loop.now, self._context.alterations > 0
         if now_s < self._heartbeat_at_s or (is_out and self._epoch == _JOIN):
             return
         self._heartbeat_at_s = now_s + HEARTBEAT_S / 2
@@ -119,62 +121,70 @@ class Worker:
 
     async def _visit(self, broker_id: int, indexes: list[int]) -> None:
         session = self._sessions.setdefault(broker_id, _Session())
-        if self._stage.chance(self._random, 0.03):
+        if self._context.chance(self._random, 0.03):
             session.epoch = INITIAL_EPOCH
         try:
             if session.epoch == INITIAL_EPOCH:
                 session.indexes = []
                 await self._fetch(broker_id, session, indexes, {})
-            elif session.said and self._stage.chance(self._random, 0.1):
-                await self._acknowledge(broker_id, session, session.said)
+            elif session.acknowledgements and self._context.chance(self._random, 0.1):
+                await self._acknowledge(broker_id, session, session.acknowledgements)
             elif session.held and self._random() < 0.4:
-                await self._acknowledge(broker_id, session, self._verdicts(session, may_renew=True))
+                await self._acknowledge(
+                    broker_id, session, self._decisions(session, may_renew=True)
+                )
             else:
-                said = self._verdicts(session, may_renew=False)
-                await self._fetch(broker_id, session, indexes, said)
+                acknowledgements = self._decisions(session, may_renew=False)
+                await self._fetch(broker_id, session, indexes, acknowledgements)
         except KafkaError:
             self._leaders.clear()
             session.epoch = INITIAL_EPOCH
             if not indexes:
                 del self._sessions[broker_id]
 
-    def _verdicts(self, session: _Session, *, may_renew: bool) -> Said:
+    def _decisions(self, session: _Session, *, may_renew: bool) -> Acknowledgements:
         """Choose acknowledgements for the held records. The worker keeps the records that
         it omits.
         """
-        said: Said = {}
+        acknowledgements: Acknowledgements = {}
         for index, held in list(session.held.items()):
-            keeps = self._stage.chance(self._random, 0.3)
+            keeps = self._context.chance(self._random, 0.3)
             for offset, value in sorted(held.items()):
                 if not keeps or self._random() < 0.5:
-                    said.setdefault(index, {})[offset] = self._verdict(held.pop(offset))
+                    acknowledgements.setdefault(index, {})[offset] = self._acknowledge_type(
+                        held.pop(offset)
+                    )
                 elif may_renew and value is not None:
-                    said.setdefault(index, {})[offset] = AcknowledgeType.RENEW
+                    acknowledgements.setdefault(index, {})[offset] = AcknowledgeType.RENEW
             if not held:
                 del session.held[index]
-        if said and (not session.said or self._random() < 0.3):
-            session.said = said
-        return said
+        if acknowledgements and (not session.acknowledgements or self._random() < 0.3):
+            session.acknowledgements = acknowledgements
+        return acknowledgements
 
-    def _verdict(self, value: bytes | None) -> AcknowledgeType:
+    def _acknowledge_type(self, value: bytes | None) -> AcknowledgeType:
         if value is None:
             return AcknowledgeType.GAP
-        if value.startswith(POISON) or self._stage.chance(self._random, 0.15):
+        if value.startswith(POISON) or self._context.chance(self._random, 0.15):
             return AcknowledgeType.RELEASE
         return AcknowledgeType.REJECT if self._random() < 0.05 else AcknowledgeType.ACCEPT
 
     async def _fetch(
-        self, broker_id: int, session: _Session, indexes: list[int], said: Said
+        self,
+        broker_id: int,
+        session: _Session,
+        indexes: list[int],
+        acknowledgements: Acknowledgements,
     ) -> None:
         random = self._random
         named = [
             share_fetch.FetchPartition(
                 partition_index=index,
-                acknowledgement_batches=self._batches(share_fetch, said.get(index, {})),
+                acknowledgement_batches=self._batches(share_fetch, acknowledgements.get(index, {})),
             )
-            for index in sorted({*said, *(set(indexes) - set(session.indexes))})
+            for index in sorted({*acknowledgements, *(set(indexes) - set(session.indexes))})
         ]
-        forgotten = sorted({*said, *session.indexes} - set(indexes))
+        forgotten = sorted({*acknowledgements, *session.indexes} - set(indexes))
         request = share_fetch.ShareFetchRequest(
             group_id=GROUP,
             member_id=self._name,
@@ -182,7 +192,7 @@ class Worker:
             max_wait_ms=int(150 * random()),
             min_bytes=1 if random() < 0.8 else 300,
             max_bytes=1 if random() < 0.2 else 1 << 20,
-            max_records=int(between(random, 1, 8 * self._stage.workload.batch_size)),
+            max_records=int(between(random, 1, 8 * self._context.workload.batch_size)),
             batch_size=int(between(random, 1, 20)),
             share_acquire_mode=int(random() * 2),
             topics=[share_fetch.FetchTopic(topic_id=self._topic_id, partitions=named)],
@@ -211,25 +221,29 @@ class Worker:
             for offset in range(each.first_offset, each.last_offset + 1)
         }
         if values and max(values) > max(acquired):
-            self._stage.cluster.findings.reach("part of a batch acquired")
+            self._context.cluster.findings.reach("part of a batch acquired")
         for offset in sorted(acquired.keys() & values):
-            self._stage.queue.processed(data.partition_index, offset, values[offset])
+            self._context.queue.processed(data.partition_index, offset, values[offset])
         return acquired
 
-    async def _acknowledge(self, broker_id: int, session: _Session, said: Said) -> None:
-        closes = self._stage.chance(self._random, 0.1)
+    async def _acknowledge(
+        self, broker_id: int, session: _Session, acknowledgements: Acknowledgements
+    ) -> None:
+        closes = self._context.chance(self._random, 0.1)
         named = [
             share_acknowledge.AcknowledgePartition(
                 partition_index=index,
                 acknowledgement_batches=self._batches(share_acknowledge, types),
             )
-            for index, types in said.items()
+            for index, types in acknowledgements.items()
         ]
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=GROUP,
             member_id=self._name,
             share_session_epoch=FINAL_EPOCH if closes else session.epoch,
-            is_renew_ack=any(AcknowledgeType.RENEW in types.values() for types in said.values()),
+            is_renew_ack=any(
+                AcknowledgeType.RENEW in types.values() for types in acknowledgements.values()
+            ),
             topics=[share_acknowledge.AcknowledgeTopic(topic_id=self._topic_id, partitions=named)],
         )
         await self._client.call_at(broker_id, Call(None, request, _VERSION))

@@ -22,8 +22,8 @@ from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.cluster import SimCluster
 
-WITHOUT_THE_RIGHT: Final = "no request succeeds without permission"
-WITH_THE_RIGHT: Final = "no permitted request is denied"
+NO_UNAUTHORIZED_ACCESS: Final = "no request succeeds without permission"
+NO_WRONG_DENIAL: Final = "no permitted request is denied"
 
 
 class Attempt(NamedTuple):
@@ -37,7 +37,7 @@ class Attempt(NamedTuple):
     offset: int
 
 
-class RightsChecker:
+class AuthorizationChecker:
     """Checks authorization decisions, using the history of the ACLs and of all produced values."""
 
     def __init__(self, cluster: SimCluster) -> None:
@@ -65,33 +65,33 @@ class RightsChecker:
         """Check an attempt that succeeded, or that failed for a reason other than authorization."""
         self._cluster.findings.reach(f"{attempt.operation.name} allowed")
         self._cluster.findings.require(
-            True in self._verdicts(attempt), WITHOUT_THE_RIGHT, f"{attempt} was allowed"
+            True in self._decisions(attempt), NO_UNAUTHORIZED_ACCESS, f"{attempt} was allowed"
         )
 
     def denied(self, attempt: Attempt) -> None:
         self._cluster.findings.reach(f"{attempt.operation.name} denied")
         self._cluster.findings.require(
-            False in self._verdicts(attempt), WITH_THE_RIGHT, f"{attempt} was denied"
+            False in self._decisions(attempt), NO_WRONG_DENIAL, f"{attempt} was denied"
         )
 
-    def judge_log(self, values: Iterable[bytes]) -> None:
+    def check_log(self, values: Iterable[bytes]) -> None:
         """Require that every value in a log was written with permission, even if it got no
         response.
         """
         for value in values:
             attempt = self.sent[value]
-            is_right = value not in self.refused and True in self._verdicts(attempt)
+            is_permitted = value not in self.refused and True in self._decisions(attempt)
             self._cluster.findings.require(
-                is_right, WITHOUT_THE_RIGHT, f"the record of {attempt} is in the log"
+                is_permitted, NO_UNAUTHORIZED_ACCESS, f"the record of {attempt} is in the log"
             )
 
-    def _verdicts(self, attempt: Attempt) -> set[bool]:
-        verdicts = set()
+    def _decisions(self, attempt: Attempt) -> set[bool]:
+        decisions = set()
         for offset, acls in reversed(self._history):
-            verdicts.add(_permits(acls, attempt))
+            decisions.add(_permits(acls, attempt))
             if offset <= attempt.offset:
                 break
-        return verdicts
+        return decisions
 
 
 def _permits(acls: list[AccessControlEntryRecord], attempt: Attempt) -> bool:

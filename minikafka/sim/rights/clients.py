@@ -32,8 +32,8 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.topologies import LOGIN_PORT
-from minikafka.sim.rights.checker import Attempt, RightsChecker
+from minikafka.sim.cluster.topologies import SASL_PORT
+from minikafka.sim.rights.checker import Attempt, AuthorizationChecker
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 TOPICS: Final = ("shop.cards", "shop.orders", "wages")
@@ -132,7 +132,7 @@ class Tenant(_Client):
     sessions.
     """
 
-    def __init__(self, cluster: SimCluster, name: str, checker: RightsChecker) -> None:
+    def __init__(self, cluster: SimCluster, name: str, checker: AuthorizationChecker) -> None:
         super().__init__(cluster, name, pause_s=0.1)
         self._checker = checker
         self._leader_of = ProtocolClient(cluster, name).leader_of
@@ -162,9 +162,7 @@ class Tenant(_Client):
     async def _channel(self, broker_id: int) -> Channel:
         if broker_id not in self._channels:
             host = self._cluster.nodes[broker_id].machine.name
-            channel = await open_channel(
-                host, LOGIN_PORT, client_id=self.name, timeout_s=_TIMEOUT_S
-            )
+            channel = await open_channel(host, SASL_PORT, client_id=self.name, timeout_s=_TIMEOUT_S)
             self._channels[broker_id] = channel
             await log_in(channel, "PLAIN", plain(self.name, self.name), _TIMEOUT_S)
         return self._channels[broker_id]
@@ -179,7 +177,7 @@ class Tenant(_Client):
         code = response.responses[0].partition_responses[0].error_code
         if code == _DENIED:
             self._checker.refused.add(value)
-        self._judge(attempt, code)
+        self._check(attempt, code)
 
     async def _read(self, channel: Channel, broker_id: int, attempt: Attempt) -> None:
         """Fetch all topics from their start. Later requests in the fetch session do not list them
@@ -195,7 +193,7 @@ class Tenant(_Client):
         if response.session_id:
             self._sessions[broker_id] = response.session_id, epoch + 1
         for topic in response.responses:
-            self._judge(attempt._replace(topic=topic.topic), topic.partitions[0].error_code)
+            self._check(attempt._replace(topic=topic.topic), topic.partitions[0].error_code)
 
     async def _alter(self, channel: Channel, attempt: Attempt) -> None:
         """Alter a topic config, which the controller authorizes.
@@ -214,7 +212,7 @@ class Tenant(_Client):
         if not response.responses[0].error_code:
             self._checker.allowed(attempt)
 
-    def _judge(self, attempt: Attempt, code: int) -> None:
+    def _check(self, attempt: Attempt, code: int) -> None:
         """Report a response to the checker.
 
         Authorization is checked first, so any code other than `TOPIC_AUTHORIZATION_FAILED` means

@@ -12,7 +12,7 @@ from minikafka.sim.cluster.final_state import read_all
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
 from minikafka.sim.loop import simulation
-from minikafka.sim.rights.checker import RightsChecker
+from minikafka.sim.rights.checker import AuthorizationChecker
 from minikafka.sim.rights.clients import TOPICS, Operator, Tenant
 from minikafka.sim.scheduler import Order
 
@@ -28,7 +28,7 @@ _SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users":
 _STAGGER_S: Final = 0.3
 
 
-async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault]) -> None:
+async def _run(cluster: SimCluster, checker: AuthorizationChecker, schedule: list[Fault]) -> None:
     loop, creator = cluster.loop, Operator(cluster, "creator")
     clients = [Operator(cluster, "operator"), *(Tenant(cluster, user, checker) for user in _USERS)]
     cluster.connect([client.name for client in clients])
@@ -44,7 +44,7 @@ async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault
 
     async def compare() -> None:
         for topic in TOPICS:
-            checker.judge_log((await read_all(cluster.bootstrap, topic)).values())
+            checker.check_log((await read_all(cluster.bootstrap, topic)).values())
 
     if not cluster.findings.violations:
         last = loop.machine("last").start(compare)
@@ -68,6 +68,6 @@ def run_rights(
         parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
-        checker = RightsChecker(cluster)
+        checker = AuthorizationChecker(cluster)
         cluster.play(_run(cluster, checker, schedule), until_violated=until_violated)
         return cluster.outcome(seed, schedule, len(checker.sent) - len(checker.refused), 0)

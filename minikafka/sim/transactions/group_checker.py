@@ -92,15 +92,15 @@ class GroupChecker:
         `lowest` and `pending` are the results of `lowest_offset` and `pending` from before the
         request.
         """
-        sentence = f"OffsetFetch returned offset {offset} for partition {index}"
-        self._findings.require(not pending & self.pending(index), STABLE, sentence)
+        message = f"OffsetFetch returned offset {offset} for partition {index}"
+        self._findings.require(not pending & self.pending(index), STABLE, message)
         self._findings.require(
-            offset >= lowest, OFFSETS, f"{sentence} after offset {lowest} was committed"
+            offset >= lowest, OFFSETS, f"{message} after offset {lowest} was committed"
         )
         self._findings.require(
             offset <= self.offsets[index],
             EXACTLY_ONCE,
-            f"{sentence}, but that offset is not committed",
+            f"{message}, but that offset is not committed",
         )
 
     # -- committed batches ------------------------------------------------------------------------

@@ -110,7 +110,7 @@ class Operator:
                 feature=TRANSACTION_VERSION, max_version_level=level, upgrade_type=direction
             )
             request = UpdateFeaturesRequest(feature_updates=[update], timeout_ms=_TIMEOUT_MS)
-            self._cluster.findings.tell(f"the operator sets {TRANSACTION_VERSION} to {level}")
+            self._cluster.findings.log_event(f"the operator sets {TRANSACTION_VERSION} to {level}")
             await self._try(Call(None, request, 2))
             if direction == _SAFE_DOWNGRADE:
                 await asyncio.sleep(0.001 + 0.4 * random())
@@ -126,6 +126,8 @@ class Operator:
             try:
                 await client.call_once(call)
             except KafkaError as error:
-                self._cluster.findings.tell(f"{type(call.request).__name__}: {error.code.name}")
+                self._cluster.findings.log_event(
+                    f"{type(call.request).__name__}: {error.code.name}"
+                )
                 return error.code
         return ErrorCode.NONE

@@ -139,10 +139,10 @@ def random_cluster(
 ) -> ClusterParameters:
     """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
     weights = {fault: _WEIGHTS[fault] for fault in faults}
-    return hasty_cluster(random, topology, weights, lambda _: _settings(random, workload))
+    return short_timeout_cluster(random, topology, weights, lambda _: _settings(random, workload))
 
 
-def hasty_cluster(
+def short_timeout_cluster(
     random: Random,
     topology: str | None,
     weights: Mapping[str, int],

@@ -50,15 +50,15 @@ class Service:
     """The state that all instances of the service share.
 
     `instances` has the newest instance in each slot, and `tasks` has the tasks that the instances
-    have started. Once `is_calm` is set, the instances stop misbehaving, and each exits after one
-    more commit.
+    have started. Once `faults_are_over` is set, the instances stop misbehaving, and each exits
+    after one more commit.
     """
 
     cluster: SimCluster
     workload: WorkloadParameters
     transactions: TransactionChecker
     group: GroupChecker
-    is_calm: bool = False
+    faults_are_over: bool = False
     instances: dict[int, "Processor"] = field(default_factory=dict)
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
 
@@ -117,7 +117,7 @@ class Processor:
         """Run transactions until the instance is replaced, or has committed after the faults."""
         while not self._is_zombie:
             try:
-                if await self._step() and self._service.is_calm:
+                if await self._step() and self._service.faults_are_over:
                     return
             except _Crashed:
                 break
@@ -179,7 +179,7 @@ class Processor:
             index = owned[int(self._random() * len(owned))]
             position = index, await service.committed_offset(self._client, index) + 1
         transaction = service.transactions.begin(producer)
-        self._tell(f"begins {transaction.name} (v{producer.version})")
+        self._log_event(f"begins {transaction.name} (v{producer.version})")
         await self._maybe_fail()
         is_whole = await self._write_all(transaction, position)
         commit = is_whole and not self._chance(1 - _COMMIT_SHARE)
@@ -230,7 +230,7 @@ class Processor:
         self._needs_epoch |= self._producer.version == 1
 
     async def _end(self, transaction: Transaction, *, commit: bool) -> None:
-        self._tell(f"{'commits' if commit else 'aborts'} {transaction.name}")
+        self._log_event(f"{'commits' if commit else 'aborts'} {transaction.name}")
         transaction.wants_commit = commit
         while self._chance(self._service.workload.stray_share):
             transaction.has_stray_end = True
@@ -247,7 +247,7 @@ class Processor:
     # -- misbehaviour -----------------------------------------------------------------------------
 
     def _chance(self, probability: float) -> bool:
-        return not self._service.is_calm and self._random() < probability
+        return not self._service.faults_are_over and self._random() < probability
 
     async def _stray(self, kind: str, call: Call, delay_s: float) -> None:
         """Deliver a request late, as if it came from a connection that the producer has
@@ -258,11 +258,11 @@ class Processor:
             try:
                 await client.call_once(call)
             except KafkaError as error:
-                self._tell(f"stray {kind}: {error.code.name}")
+                self._log_event(f"stray {kind}: {error.code.name}")
                 if not error.code.retriable:
                     self._findings.reach(f"stray {kind} refused")
             else:
-                self._tell(f"stray {kind}: accepted")
+                self._log_event(f"stray {kind}: accepted")
                 self._findings.reach(f"stray {kind} accepted")
 
     async def _maybe_fail(self) -> None:
@@ -289,14 +289,14 @@ class Processor:
 
         With a new id, only the consumer group can fence the old instance (KIP-447).
         """
-        self._tell(f"{reason} and is replaced")
+        self._log_event(f"{reason} and is replaced")
         transactional_id = self._producer.transactional_id if self._random() < 0.5 else ""
         successor = Processor(self._service, self._slot, self._generation + 1, transactional_id)
         self._service.spawn(successor.run())
 
     def _check_error(self, error: KafkaError) -> None:
         code = error.code
-        self._tell(f"gets {code.name}")
+        self._log_event(f"gets {code.name}")
         if self._is_zombie and code in _PRODUCER_FENCED:
             self._findings.reach("zombie fenced by its producer epoch")
         elif self._is_zombie and code in _MEMBER_FENCED:
@@ -316,5 +316,5 @@ class Processor:
             f"{self._name} received the unexpected error {code.name}",
         )
 
-    def _tell(self, sentence: str) -> None:
-        self._findings.tell(f"{self._name} {sentence}")
+    def _log_event(self, message: str) -> None:
+        self._findings.log_event(f"{self._name} {message}")

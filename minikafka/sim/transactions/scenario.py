@@ -82,14 +82,14 @@ class TransactionScenario:
             cluster.fault_injector.run(schedule, start_s=loop.now),
             asyncio.sleep(cluster.parameters.faults_for_s),
         )
-        service.is_calm = True
+        service.faults_are_over = True
         await cluster.within(SETTLES_S, service.tasks, "some clients have not finished")
         settling = loop.machine("members").start(self._settle_group)
         await cluster.within(SETTLES_S, [settling], "the group has unassigned partitions")
-        await cluster.until(SETTLES_S, self._stable_offsets.what_is_unstable)
+        await cluster.until(SETTLES_S, self._stable_offsets.describe_unstable)
         await cluster.recover()
         if not cluster.findings.violations:
-            self.transactions.judge()
+            self.transactions.check_final_state()
             last = loop.machine("last").start(self._read_everything)
             await cluster.within(SETTLES_S, [last], "records or offsets cannot be read")
 
@@ -126,7 +126,7 @@ class TransactionScenario:
         random = self._cluster.loop.stream("reader").random
         client = ProtocolClient(self._cluster, "reader")
         ends = [0] * OUTPUT_PARTITIONS
-        while not self._service.is_calm:
+        while not self._service.faults_are_over:
             await asyncio.sleep(0.001 + 2 * _POLL_S * random())
             index = int(random() * OUTPUT_PARTITIONS)
             offset, max_bytes = int(random() * (ends[index] + 1)), int(between(random, 50, 5_000))
@@ -168,11 +168,11 @@ def run_transactions(
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
 
-        def tell(partition: str, batch: Batch) -> None:
+        def log_event(partition: str, batch: Batch) -> None:
             for line in describe(partition, batch):
-                cluster.findings.tell(line)
+                cluster.findings.log_event(line)
 
-        cluster.partitions.on_commit.append(tell)
+        cluster.partitions.on_commit.append(log_event)
         scenario = TransactionScenario(cluster, workload)
         with _first_epoch(workload.first_epoch):
             cluster.play(scenario.run(schedule), until_violated=until_violated)

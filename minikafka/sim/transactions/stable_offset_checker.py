@@ -34,7 +34,7 @@ class StableOffsetChecker:
         if batch.header.is_transactional:
             self._unstable[partition].append((batch.header.base_offset, self._cluster.loop.now))
 
-    def what_is_unstable(self) -> str:
+    def describe_unstable(self) -> str:
         """Describe the partitions that have open transactions, or return "" if there are none."""
         return ", ".join(
             f"{name} still has an open transaction"
@@ -58,7 +58,7 @@ class StableOffsetChecker:
     def _is_disturbed(self) -> bool:
         cluster = self._cluster
         return cluster.fault_injector.was_active_since(cluster.loop.now - _INTERVAL_S) or bool(
-            cluster.who_is_down() or cluster.what_is_missing()
+            cluster.who_is_down() or cluster.describe_unavailable()
         )
 
     def _check(self, partition: str, last_stable_offset: int) -> None:
@@ -70,6 +70,6 @@ class StableOffsetChecker:
         offset, written_s = batches[0]
         due_s = max(written_s + workload.timeout_s, self._recovered_s)
         if self._cluster.loop.now > due_s + workload.timeout_check_s + _REPLICATION_S:
-            sentence = f"{partition}@{offset}, written at {written_s:.3f} s, is still unstable"
-            self._cluster.findings.violate(ADVANCES, sentence)
+            message = f"{partition}@{offset}, written at {written_s:.3f} s, is still unstable"
+            self._cluster.findings.violate(ADVANCES, message)
             batches.clear()

@@ -189,13 +189,13 @@ class TransactionChecker:
         require(is_once, ATOMIC, f"{value} is committed twice in {partition}")
         self._committed.add(value)
         if not transaction.ended_by_stray:
-            sentence = f"{value} (v{transaction.version}) is committed in {partition}"
+            message = f"{value} (v{transaction.version}) is committed in {partition}"
             require(
                 bool(transaction.wants_commit),
                 ATOMIC,
-                f"{sentence} although its producer requested no commit",
+                f"{message} although its producer requested no commit",
             )
-            require(not transaction.is_fenced, FENCED, sentence)
+            require(not transaction.is_fenced, FENCED, message)
 
     def _state_changed(
         self, transactional_id: str, value: TransactionLogValue, coordinator_epoch: int
@@ -210,8 +210,8 @@ class TransactionChecker:
                 reach("coordinator changed between prepare and complete")
         if before.producer_id != value.producer_id:
             reach("producer epoch exhausted")
-            sentence = f"{transactional_id} got a new producer id in epoch {before.producer_epoch}"
-            self._findings.require(before.producer_epoch >= LAST_USABLE_EPOCH, REMEMBERED, sentence)
+            message = f"{transactional_id} got a new producer id in epoch {before.producer_epoch}"
+            self._findings.require(before.producer_epoch >= LAST_USABLE_EPOCH, REMEMBERED, message)
         age_ms = value.transaction_last_update_timestamp_ms - value.transaction_start_timestamp_ms
         if state is TransactionState.PREPARE_ABORT and age_ms > value.transaction_timeout_ms:
             reach("transaction timed out")
@@ -237,7 +237,7 @@ class TransactionChecker:
 
     # -- final checks -----------------------------------------------------------------------------
 
-    def judge(self) -> None:
+    def check_final_state(self) -> None:
         """Compare each transaction's outcome with its producer's response, after all markers are
         written.
         """
@@ -246,11 +246,11 @@ class TransactionChecker:
                 continue
             committed = [value for value in each.writes if value in self._committed]
             if committed or (each.is_acknowledged and each.wants_commit):
-                sentence = (
+                message = (
                     f"a v{each.version} transaction wrote {each.writes}, but only {committed} are "
                     "committed"
                 )
-                self._findings.require(committed == each.writes, ATOMIC, sentence)
+                self._findings.require(committed == each.writes, ATOMIC, message)
             if each.is_acknowledged:
                 outcome = "committed" if each.wants_commit else "aborted"
                 self._findings.reach(f"v{each.version} transaction {outcome}")

@@ -38,16 +38,16 @@ from minikafka.sim.node import LOG_DIR
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 from minikafka_client.errors import BrokerError, ClientError, Timeout
 
-_PATIENCE_MS = 3_000
+_TIMEOUT_MS = 3_000
 _OPTIONS: Any = {
-    "api_timeout_ms": _PATIENCE_MS,
-    "request_timeout_ms": _PATIENCE_MS / 3,
+    "api_timeout_ms": _TIMEOUT_MS,
+    "request_timeout_ms": _TIMEOUT_MS / 3,
 }
 
 
-def calm(shape: str) -> ClusterParameters:
+def fault_free_parameters(topology: str) -> ClusterParameters:
     """Good weather, Kafka's default settings but for what a reader need not wait for."""
-    climate = random_parameters(Random("calm").random, shape, ())
+    parameters = random_parameters(Random("calm").random, topology, ())
     settings = {
         "broker.session.timeout.ms": "3000",
         "broker.heartbeat.interval.ms": "500",
@@ -55,7 +55,7 @@ def calm(shape: str) -> ClusterParameters:
         "replica.fetch.wait.max.ms": "100",
         "auto.leader.rebalance.enable": "false",
     }
-    return climate._replace(
+    return parameters._replace(
         settings=settings,
         dynamic_voters=False,
         topics=(),
@@ -70,31 +70,31 @@ class Stage:
 
     def __init__(self) -> None:
         self._open = ExitStack()
-        self._told = 0
+        self._events_shown = 0
         self._cuts: list[tuple[str, str]] = []
         self._clients = 0
         self._controller_was: tuple[int, int] | None = None
-        self._world: SimCluster
+        self._cluster: SimCluster
 
     def close(self) -> None:
         self._open.close()
 
     def play(self, command: str) -> list[str]:
         name, *words = command.split()
-        said = getattr(self, f"_{name}")(words)
-        story = self._world.findings.story
+        output = getattr(self, f"_{name}")(words)
+        timeline = self._cluster.findings.timeline
         by_subject: dict[str, list[str]] = {}
-        for _, what in story[self._told :]:
-            subject = _subject(what)
+        for _, event in timeline[self._events_shown :]:
+            subject = _subject(event)
             if subject != "controller":
-                by_subject.setdefault(subject, []).append(f"  {what}")
-        self._told = len(story)
-        return [*(line for subject in sorted(by_subject) for line in by_subject[subject]), *said]
+                by_subject.setdefault(subject, []).append(f"  {event}")
+        self._events_shown = len(timeline)
+        return [*(line for subject in sorted(by_subject) for line in by_subject[subject]), *output]
 
     # -- time -------------------------------------------------------------------------------------
 
     def _run(self, work: Coroutine[Any, Any, Any]) -> Any:
-        return self._world.loop.run_until_complete(work)
+        return self._cluster.loop.run_until_complete(work)
 
     def _wait(self, words: list[str]) -> list[str]:
         self._run(asyncio.sleep(float(words[0])))
@@ -105,81 +105,83 @@ class Stage:
     def _brokers(self, words: list[str]) -> list[str]:
         # With this seed it is not node 1 that leads the quorum: losing both leaders takes longer.
         loop = self._open.enter_context(simulation("e"))
-        self._world = SimCluster(loop, calm(words[0]))
-        for node in self._world.nodes.values():
+        self._cluster = SimCluster(loop, fault_free_parameters(words[0]))
+        for node in self._cluster.nodes.values():
             node.start()
         self._run(asyncio.sleep(3))
-        self._told = len(self._world.findings.story)  # how a cluster begins is another story
+        self._events_shown = len(
+            self._cluster.findings.timeline
+        )  # how a cluster begins is another story
         return []
 
     def _ids(self, words: list[str]) -> list[int]:
-        leaders = self._world.metadata.leaders
+        leaders = self._cluster.metadata.leaders
         return [leaders[max(leaders)] if word == "controller" else int(word) for word in words]
 
     def _kill(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            self._world.nodes[node_id].crash(power=False)
+            self._cluster.nodes[node_id].crash(power=False)
         return []
 
     def _power(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            self._world.nodes[node_id].disk.loss = "lose"
-            self._world.nodes[node_id].crash(power=True)
+            self._cluster.nodes[node_id].disk.loss = "lose"
+            self._cluster.nodes[node_id].crash(power=True)
         return []
 
     def _stop(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            node = self._world.nodes[node_id]
+            node = self._cluster.nodes[node_id]
             node.stop()
             self._run(node.down.wait())
         return []
 
     def _start(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            self._world.nodes[node_id].start()
+            self._cluster.nodes[node_id].start()
         self._run(asyncio.sleep(2))
         return []
 
     def _pause(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            self._world.nodes[node_id].machine.pause()
+            self._cluster.nodes[node_id].machine.pause()
         return []
 
     def _resume(self, words: list[str]) -> list[str]:
         for node_id in self._ids(words):
-            self._world.nodes[node_id].machine.resume()
+            self._cluster.nodes[node_id].machine.resume()
         return []
 
     # -- network ----------------------------------------------------------------------------------
 
     def _split(self, words: list[str]) -> list[str]:
-        nodes = self._world.nodes
+        nodes = self._cluster.nodes
         side = self._ids(words)
         pairs = [(one, other) for one in side for other in nodes if other not in side]
         self._hold([(nodes[a].machine.name, nodes[b].machine.name) for a, b in pairs])
         return []
 
     def _cut(self, words: list[str]) -> list[str]:
-        one, other = (self._world.nodes[node_id].machine.name for node_id in self._ids(words))
+        one, other = (self._cluster.nodes[node_id].machine.name for node_id in self._ids(words))
         self._hold([(one, other)])
         return []
 
     def _hold(self, pairs: list[tuple[str, str]]) -> None:
         for pair in pairs:
-            self._world.loop.network.cut(*pair, lose=True)
+            self._cluster.loop.network.cut(*pair, lose=True)
             self._cuts.append(pair)
 
     def _heal(self, words: list[str]) -> list[str]:
         cuts, self._cuts = self._cuts, []
         for pair in cuts:
-            self._world.loop.network.heal(*pair)
+            self._cluster.loop.network.heal(*pair)
         return []
 
     # -- clients ----------------------------------------------------------------------------------
 
     def _as_client(self, work: Coroutine[Any, Any, list[str]]) -> list[str]:
         self._clients += 1
-        machine = self._world.loop.machine(f"client{self._clients}")
+        machine = self._cluster.loop.machine(f"client{self._clients}")
 
         async def told() -> list[str]:
             try:
@@ -196,8 +198,8 @@ class Stage:
         async def until_done() -> list[str]:
             return await task
 
-        said: list[str] = self._run(until_done())
-        return said
+        output: list[str] = self._run(until_done())
+        return output
 
     def _topic(self, words: list[str]) -> list[str]:
         options = dict(word.split("=") for word in words[1:])
@@ -210,7 +212,7 @@ class Stage:
         topic = NewTopic(words[0], assignments=replicas, configs=configs)
 
         async def create() -> list[str]:
-            async with Admin(_bootstrap(self._world), **_OPTIONS) as admin:
+            async with Admin(_bootstrap(self._cluster), **_OPTIONS) as admin:
                 await admin.create_topic(topic)
             return []
 
@@ -222,10 +224,10 @@ class Stage:
 
         async def send() -> list[str]:
             async with Producer(
-                _bootstrap(self._world, words),
+                _bootstrap(self._cluster, words),
                 acks=acks,
-                delivery_timeout_ms=_PATIENCE_MS,
-                request_timeout_ms=_PATIENCE_MS / 3,
+                delivery_timeout_ms=_TIMEOUT_MS,
+                request_timeout_ms=_TIMEOUT_MS / 3,
             ) as producer:
                 told = await producer.send(topic, words[1].encode(), partition=int(index))
             return [f"[acknowledged at offset {told.offset}]"]
@@ -234,17 +236,17 @@ class Stage:
 
     def _read(self, words: list[str]) -> list[str]:
         topic, _, index = words[0].rpartition("-")
-        place = (topic, int(index))
+        topic_partition = (topic, int(index))
 
         async def read() -> list[str]:
             found: list[str] = []
             async with Consumer(
-                _bootstrap(self._world, words), start="earliest", **_OPTIONS
+                _bootstrap(self._cluster, words), start="earliest", **_OPTIONS
             ) as consumer:
-                (end,) = (await consumer.end_offsets([place])).values()
-                consumer.assign([place])
-                while await consumer.position(place) < end:
-                    batch = await consumer.next_batch(timeout_ms=_PATIENCE_MS)
+                (end,) = (await consumer.end_offsets([topic_partition])).values()
+                consumer.assign([topic_partition])
+                while await consumer.position(topic_partition) < end:
+                    batch = await consumer.next_batch(timeout_ms=_TIMEOUT_MS)
                     if batch is None:
                         return [*found, "[no answer]"]
                     found += [(record.value or b"").decode() for record in batch.records()]
@@ -257,7 +259,7 @@ class Stage:
         replicas = [int(each) for each in words[1].split(",")]
 
         async def reassign() -> list[str]:
-            async with Admin(_bootstrap(self._world), **_OPTIONS) as admin:
+            async with Admin(_bootstrap(self._cluster), **_OPTIONS) as admin:
                 await admin.alter_partition_reassignments(
                     {TopicPartition(topic, int(index)): replicas}
                 )
@@ -267,7 +269,7 @@ class Stage:
         return self._as_client(reassign())
 
     def _controller(self, words: list[str]) -> list[str]:
-        leaders = self._world.metadata.leaders
+        leaders = self._cluster.metadata.leaders
         before, self._controller_was = self._controller_was, max(leaders.items())
         if before is None:
             return ["[a controller is active]"]
@@ -281,7 +283,7 @@ class Stage:
 
     def _logs(self, words: list[str]) -> list[str]:
         lines = []
-        for node_id, node in self._world.nodes.items():
+        for node_id, node in self._cluster.nodes.items():
             directory = f"{LOG_DIR}/{words[0]}"
             if node.disk.names.find(directory) is None:
                 continue
@@ -296,7 +298,7 @@ class Stage:
         return lines
 
     def _state(self, words: list[str]) -> list[str]:
-        image = self._world.metadata.image
+        image = self._cluster.metadata.image
         return [
             f"[{topic.name}-{index}: {_leader(p.leader)} in epoch {p.leader_epoch}, "
             f"ISR {_ids(p.isr)}{f', ELR {_ids(p.elr)}' if p.elr else ''}]"
@@ -305,19 +307,21 @@ class Stage:
         ]
 
 
-def _bootstrap(world: SimCluster, words: Sequence[str] = ()) -> str:
+def _bootstrap(cluster: SimCluster, words: Sequence[str] = ()) -> str:
     """Those that are up: how long a client waits for others is not told here."""
     named = [int(word.removeprefix("via=")) for word in words if word.startswith("via=")]
     up = [
-        node for node_id in named or world.nodes if not (node := world.nodes[node_id]).down.is_set()
+        node
+        for node_id in named or cluster.nodes
+        if not (node := cluster.nodes[node_id]).down.is_set()
     ]
     return ",".join(node.address for node in up if node.machine.name.startswith("b"))
 
 
-def _subject(what: str) -> str:
+def _subject(event: str) -> str:
     """A partition, `broker N`, `node N` (a log that is cut goes with its partition) or what begins
     the sentence."""
-    words = what.split()
+    words = event.split()
     if words[0] == "node" and words[2] == "truncates":
         return f"{words[3]}:"
     return f"{words[0]} {words[1]}" if words[0] == "broker" else words[0]

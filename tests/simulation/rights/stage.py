@@ -19,12 +19,12 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.sim.cluster.topologies import LOGIN_PORT, TOPOLOGIES, login_settings, make_nodes
+from minikafka.sim.cluster.topologies import SASL_PORT, TOPOLOGIES, make_nodes, sasl_plain_settings
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT, BrokerNode
 
 USERS = ("alice", "bob")
-CONTROLLER_LOGIN_PORT = LOGIN_PORT + 1
+CONTROLLER_SASL_PORT = SASL_PORT + 1
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
     "super.users": "User:somebody; User:ANONYMOUS",
@@ -36,13 +36,13 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
 }
 _ALONE = {
-    "listeners": f"PLAINTEXT://b1:{PORT},CONTROLLER://b1:{PORT + 1},LOGIN://b1:{LOGIN_PORT},"
-    f"TOOLS://b1:{CONTROLLER_LOGIN_PORT}",
+    "listeners": f"PLAINTEXT://b1:{PORT},CONTROLLER://b1:{PORT + 1},LOGIN://b1:{SASL_PORT},"
+    f"TOOLS://b1:{CONTROLLER_SASL_PORT}",
     "controller.listener.names": "CONTROLLER,TOOLS",
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
     "LOGIN:SASL_PLAINTEXT,TOOLS:SASL_PLAINTEXT",
-    **login_settings("LOGIN", USERS),
-    **login_settings("TOOLS", USERS),
+    **sasl_plain_settings("LOGIN", USERS),
+    **sasl_plain_settings("TOOLS", USERS),
 }
 _TIMEOUT_S = 100
 
@@ -98,7 +98,7 @@ class Stage:
 
     async def connect(self, user=None, host="b1", port=None):
         """Without a user: as the operator."""
-        port = port or (LOGIN_PORT if user else PORT)
+        port = port or (SASL_PORT if user else PORT)
         channel = await open_channel(host, port, client_id="test", timeout_s=_TIMEOUT_S)
         if user:
             await log_in(channel, "PLAIN", plain(user, user), _TIMEOUT_S)

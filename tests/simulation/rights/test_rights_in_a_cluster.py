@@ -14,7 +14,7 @@ from minikafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 from minikafka.server.replication.fetched_partitions import FetchedPartitions
 from minikafka.server.security.authorizer.rights import Right
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
-from minikafka.sim.rights.checker import WITHOUT_THE_RIGHT
+from minikafka.sim.rights.checker import NO_UNAUTHORIZED_ACCESS
 from minikafka.sim.rights.scenario import BRANCHES, run_rights
 
 NO_SUPER_USERS = {"super.users": ""}
@@ -66,8 +66,8 @@ async def test_a_broker_that_was_down_serves_nobody_by_the_acls_of_before(stage)
 async def test_a_controller_without_its_acls_serves_super_users_alone(stage, caplog):
     caplog.set_level(logging.INFO, "minikafka.authorizer")
     await stage.start("c1")
-    stranger = await stage.connect(host="c1", port=CONTROLLER_PORT)
-    answer = await stranger.ask(DescribeClusterRequest(endpoint_type=2))
+    client = await stage.connect(host="c1", port=CONTROLLER_PORT)
+    answer = await client.ask(DescribeClusterRequest(endpoint_type=2))
     assert (answer.error_code, answer.error_message) == (41, "The ACLs are not loaded yet.")
     assert "must be in super.users" in caplog.text
 
@@ -112,4 +112,4 @@ def test_the_simulation_finds_a_session_that_keeps_its_rights():
     def plant(patch):
         patch.setattr(FetchedPartitions, "resolve_again", lambda self: None)
 
-    assert Mutant(plant, run_rights, (WITHOUT_THE_RIGHT,)).find() is not None
+    assert Mutant(plant, run_rights, (NO_UNAUTHORIZED_ACCESS,)).find() is not None

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 from harness.any_message import error_codes, request_of
-from simulation.rights.stage import CONTROLLER_LOGIN_PORT, acl, creating, simulated
+from simulation.rights.stage import CONTROLLER_SASL_PORT, acl, creating, simulated
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.messages import streams_group_heartbeat as streams
@@ -261,7 +261,7 @@ def name_everything(struct, version, topic_id, fields):
             struct.topic_id = topic_id
 
 
-async def furnish(stage):
+async def create_resources(stage):
     """A topic, a group that reads it and a transaction that writes to it, each named `r`; a
     delegation token of another user.
     """
@@ -290,7 +290,7 @@ async def furnish(stage):
     await stage.grant(*(acl("alice", right, "*") for right in Right))
 
 
-async def furnish_other_groups(stage):
+async def create_other_groups(stage):
     """The groups `share` and `streams`, which read `r`, and the empty share group `idle`."""
     assert not (await stage.operate(AlterShareGroupOffsetsRequest(group_id="idle"))).error_code
     joining = streams.StreamsGroupHeartbeatRequest(member_id="m", **_JOINS_STREAMS)
@@ -305,16 +305,16 @@ async def furnish_other_groups(stage):
 
 @pytest.mark.parametrize(
     ("key", "at_controller"),
-    [place for place in APIS if place[0] not in OPEN_TO_ALL],
+    [api for api in APIS if api[0] not in OPEN_TO_ALL],
     ids=lambda value: value.name if isinstance(value, ApiKey) else ("broker", "controller")[value],
 )
 @simulated(settings={"delegation.token.secret.key": "key", **ALONE})
 async def test_each_stated_right_is_enforced(stage, key, at_controller):
-    await furnish(stage)
+    await create_resources(stage)
     if key in _OF_OTHER_GROUPS:
-        await furnish_other_groups(stage)
+        await create_other_groups(stage)
     topic_id = stage.image().topics["r"].topic_id
-    alice = await stage.connect("alice", port=CONTROLLER_LOGIN_PORT if at_controller else None)
+    alice = await stage.connect("alice", port=CONTROLLER_SASL_PORT if at_controller else None)
 
     async def is_refused(each, lacking):
         denials = [acl("alice", right, "*", deny=True) for right in lacking]

@@ -20,67 +20,69 @@ POISON: Final = b"poison"
 
 
 @dataclass
-class Stage:
+class QueueContext:
     """The state that all clients of one seed share.
 
-    Once `is_calm` is set, clients stop misbehaving and no more jobs are written. Once `is_over` is
-    set, all clients exit. While `alterations` is above zero, the workers stay out of their group so
-    that its offsets can be altered.
+    Once `faults_are_over` is set, clients stop misbehaving and no more jobs are written. Once
+    `is_over` is set, all clients exit. While `alterations` is above zero, the workers stay out of
+    their group so that its offsets can be altered.
     """
 
     cluster: SimCluster
     workload: WorkloadParameters
     queue: QueueChecker
     tasks: TaskChecker
-    is_calm: bool = False
+    faults_are_over: bool = False
     is_over: bool = False
     alterations: int = 0
 
     def chance(self, random: Random, share: float) -> bool:
         """Return True with probability `share`, but always False after the faults are over."""
-        return random() < share and not self.is_calm
+        return random() < share and not self.faults_are_over
 
 
-Life = Callable[[Stage, str, Random], Coroutine[Any, Any, None]]
+ClientMain = Callable[[QueueContext, str, Random], Coroutine[Any, Any, None]]
 """A coroutine function that runs a client until it exits. Each run receives a unique client name.
 """
 
 
-async def keep_running(stage: Stage, machine_name: str, life: Life) -> None:
+async def keep_running(context: QueueContext, machine_name: str, client_main: ClientMain) -> None:
     """Run a client on a machine, and restart it until the seed is over.
 
     At random times, the client is killed, loses power, hangs, or has its connections reset.
     """
-    cluster = stage.cluster
+    cluster = context.cluster
     machine = cluster.loop.machine(machine_name)
     random = cluster.loop.stream(f"mishaps {machine_name}").random
     for number in count():
         name = f"{machine_name}.{number}"
         own = cluster.loop.stream(f"client {name}").random
-        task = machine.start(partial(life, stage, name, own))
+        task = machine.start(partial(client_main, context, name, own))
         while machine.process is not None and not machine.process.dead:
-            await asyncio.wait([task], timeout=0.01 + 2 * stage.workload.mishap_s * random())
+            await asyncio.wait(
+                [task], timeout=0.01 + 2 * context.workload.client_fault_interval_s * random()
+            )
             if task.done():
                 break
-            if not stage.is_calm:
-                await _befall(cluster, machine_name, random)
+            if not context.faults_are_over:
+                await _inject_client_fault(cluster, machine_name, random)
         machine.crash(power=False)  # This cleans up after a client that exited normally.
         await asyncio.sleep(between(random, 0.02, 0.4))
-        if stage.is_over:
+        if context.is_over:
             return
 
 
-async def _befall(cluster: SimCluster, name: str, random: Random) -> None:
+async def _inject_client_fault(cluster: SimCluster, name: str, random: Random) -> None:
     machine, draw = cluster.loop.machine(name), random()
     if draw < 0.4:
-        cluster.findings.tell(f"{name} dies")
+        cluster.findings.log_event(f"{name} dies")
         machine.crash(power=draw < 0.15)
     elif draw < 0.7:
-        cluster.findings.tell(f"{name} hangs")
+        cluster.findings.log_event(f"{name} hangs")
         machine.pause()
         await asyncio.sleep(2 * LOCK_S * random() + 0.01)
         machine.resume()
     else:
-        cluster.findings.tell(f"{name} loses its connections")
+        cluster.findings.log_event(f"{name} loses its connections")
         for node in cluster.nodes.values():
             cluster.loop.network.reset(name, node.machine.name)
