@@ -1,4 +1,4 @@
-"""Plants bugs in the check of a leader's history, and expects the workload `disks` to find each."""
+"""Plants bugs in the metadata history check. The `disks` workload must find each bug."""
 
 from functools import partial
 from typing import Any
@@ -16,17 +16,17 @@ def nothing(*_: Any) -> None:
     return None
 
 
-#: (owner, the function that does nothing any more, a seed that finds it)
+#: Each value is (class, name of the method to disable, first seed to try).
 MUTANTS: dict[str, tuple[object, str, int]] = {
-    "offsets and epochs are believed": (RaftLog, "header_before", 12),
-    "a majority in a past epoch is waited for": (HistoryCheck, "_check_epoch", 4),
+    "batches compared only by offset and epoch": (RaftLog, "header_before", 12),
+    "majority in a past epoch not detected": (HistoryCheck, "_check_epoch", 4),
     "any snapshot is installed": (HistoryCheck, "check_snapshot", 19),
-    "nothing is known without the file": (CommittedOffset, "infer_from", 7),
+    "committed offset not inferred without its file": (CommittedOffset, "infer_from", 7),
 }
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_planted_bug_is_found(name: str) -> None:
+def test_planted_bug_is_found(name: str) -> None:
     owner, function, first_seed = MUTANTS[name]
     run = partial(run_lost_disks, faults=[GROWN, REPLACED])
     mutant = Mutant(lambda patch: patch.setattr(owner, function, nothing), run, (KEPT,))

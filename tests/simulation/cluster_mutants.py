@@ -1,11 +1,12 @@
-"""Planted bugs of clusters: each breaks one rule of raft, replication, controller or coordinators.
+"""Planted cluster bugs, each of which breaks one rule of Raft, replication, the controller or a
+coordinator.
 
-A mutant is applied with pytest's monkeypatch; simulated clusters have to find it within a number
-of seeds: `PYTHONPATH=tests python -m long_runs.find_mutants`.
+Each mutant is applied with pytest's monkeypatch, and simulated clusters must find it within a
+limited number of seeds. Run `PYTHONPATH=tests python -m long_runs.find_mutants` to check them all.
 
-A leader that ignores the leader epoch which a follower names is not among them: since followers
-say the epoch of their last batch too (KIP-595), and a new leader comes out of the ISR for which the
-old one waits, nothing can come of it but answers that are older than they need be.
+There is no mutant for a leader that ignores the current leader epoch in a follower's fetch.
+Followers also send the epoch of their last batch (KIP-595), and a new leader comes from the ISR
+that the old leader waits for. So that bug can only cause stale responses.
 """
 
 from collections.abc import Sequence
@@ -52,7 +53,7 @@ def mutant(
 
 
 def vote_twice(patch: pytest.MonkeyPatch) -> None:
-    """A voter promises the same epoch to whoever asks."""
+    """Make a voter grant its vote to several candidates in the same epoch."""
 
     def grant(self: VoteHandler, asked: Any) -> bool:
         state = self._quorum.state
@@ -63,17 +64,17 @@ def vote_twice(patch: pytest.MonkeyPatch) -> None:
 
 
 def vote_for_anybody(patch: pytest.MonkeyPatch) -> None:
-    """A voter does not compare the candidate's log with its own."""
+    """Make a voter grant its vote without comparing the candidate's log with its own."""
     patch.setattr(VoteHandler, "_is_log_up_to_date", lambda self, asked: True)
 
 
 def half_is_a_majority(patch: pytest.MonkeyPatch) -> None:
-    """One of three, two of five."""
+    """Count one of three voters, or two of five, as a majority."""
     patch.setattr(VoterSet, "majority", property(lambda self: max(1, len(self) // 2)))
 
 
 def acknowledge_metadata_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
-    """A voter fetches on, and is counted, with what is in its page cache."""
+    """Make a voter acknowledge metadata records that are only in its page cache."""
 
     async def flush(self: RaftLog) -> int:
         return self.log.log_end_offset
@@ -82,12 +83,12 @@ def acknowledge_metadata_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def never_truncate_metadata(patch: pytest.MonkeyPatch) -> None:
-    """A voter keeps what its leader does not have."""
+    """Make a voter keep metadata records that diverge from its leader's log."""
     patch.setattr(RaftFollower, "_truncate_to_divergence", lambda self, epoch, end_offset: None)
 
 
 def commit_entries_of_former_epochs(patch: pytest.MonkeyPatch) -> None:
-    """A majority has them, so they are committed: without an entry of the leader's own."""
+    """Make a leader commit records of earlier epochs without a record of its own epoch."""
 
     def update_high_watermark(self: LeaderState, voters: VoterSet) -> bool:
         committed = majority_offset(self.end_offsets(voters), voters)
@@ -100,7 +101,7 @@ def commit_entries_of_former_epochs(patch: pytest.MonkeyPatch) -> None:
 
 
 def lead_without_looking_for_divergence(patch: pytest.MonkeyPatch) -> None:
-    """A leader serves whatever offset it is asked for."""
+    """Make the quorum leader serve any fetch offset without checking for divergence."""
     patch.setattr(RaftLeader, "_diverging_epoch", lambda self, asked: None)
 
 
@@ -108,12 +109,12 @@ def lead_without_looking_for_divergence(patch: pytest.MonkeyPatch) -> None:
 
 
 def acknowledge_before_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
-    """acks=all is answered when the leader has it."""
+    """Acknowledge an acks=all write as soon as the leader has appended it."""
     patch.setattr(Partition, "is_acknowledged", lambda self, end_offset, acks: True)
 
 
 def count_a_majority_of_replicas(patch: pytest.MonkeyPatch) -> None:
-    """The high watermark does not wait for the slowest of the ISR."""
+    """Make the high watermark ignore one member of the ISR."""
     advance = Partition.advance_high_watermark
 
     def hasty(self: Partition) -> bool:
@@ -127,7 +128,7 @@ def count_a_majority_of_replicas(patch: pytest.MonkeyPatch) -> None:
 
 
 def forget_the_minimum_isr(patch: pytest.MonkeyPatch) -> None:
-    """A leader commits and acknowledges alone."""
+    """Make a leader commit and acknowledge records below min.insync.replicas."""
     apply = Partition.apply
 
     def without(self: Partition, *args: Any, **kwargs: Any) -> None:
@@ -138,13 +139,13 @@ def forget_the_minimum_isr(patch: pytest.MonkeyPatch) -> None:
 
 
 def ignore_proposed_isr_members(patch: pytest.MonkeyPatch) -> None:
-    """The high watermark does not wait for who is about to join, and not for who may stay."""
+    """Make the high watermark ignore replicas that are about to join the ISR."""
     patch.setattr(Partition, "maximal_isr", property(lambda self: self.isr))
     patch.setattr(isr_manager, "update_joining", lambda partition, now_ms, lag_max_ms: False)
 
 
 def apply_isr_shrink_before_commit(patch: pytest.MonkeyPatch) -> None:
-    """The leader's own proposal counts before the controller has decided."""
+    """Make a leader use its proposed ISR before the controller has committed it."""
 
     def proposed(self: Partition) -> frozenset[int]:
         return self.isr if self.pending_isr is None else self.pending_isr
@@ -153,7 +154,7 @@ def apply_isr_shrink_before_commit(patch: pytest.MonkeyPatch) -> None:
 
 
 def never_truncate(patch: pytest.MonkeyPatch) -> None:
-    """A follower keeps what its leader does not have."""
+    """Make a follower keep records that diverge from its leader's log."""
 
     async def keep(context: Any, fetch_state: Any, offset: int) -> None:
         return None
@@ -162,12 +163,12 @@ def never_truncate(patch: pytest.MonkeyPatch) -> None:
 
 
 def never_report_divergence(patch: pytest.MonkeyPatch) -> None:
-    """A leader serves whatever offset a follower asks for."""
+    """Make a partition leader serve any fetch offset without checking for divergence."""
     patch.setattr(reading, "diverging_epoch", lambda self, offset, epoch: None)
 
 
 def join_without_catching_up(patch: pytest.MonkeyPatch) -> None:
-    """Who has fetched once is in sync."""
+    """Add a follower to the ISR after its first fetch, even if it has not caught up."""
 
     def fetched(partition: Partition, now_ms: int, lag_max_ms: int) -> frozenset[int]:
         return frozenset(
@@ -181,7 +182,7 @@ def join_without_catching_up(patch: pytest.MonkeyPatch) -> None:
 
 
 def high_watermark_beyond_the_log(patch: pytest.MonkeyPatch) -> None:
-    """A follower believes the leader's, whatever it has itself."""
+    """Make a follower adopt the leader's high watermark even beyond its own log end."""
 
     def follow(self: Partition, leaders: int) -> bool:
         moved = leaders > self.high_watermark
@@ -192,7 +193,7 @@ def high_watermark_beyond_the_log(patch: pytest.MonkeyPatch) -> None:
 
 
 def lose_producers_of_replicated_batches(patch: pytest.MonkeyPatch) -> None:
-    """A new leader does not know which batches are already there."""
+    """Make followers ignore producer state, so that a new leader cannot detect duplicates."""
     replicate = PartitionLog.append_replicated
 
     def forgetful(self: PartitionLog, *args: Any, **named: Any) -> int:
@@ -204,7 +205,7 @@ def lose_producers_of_replicated_batches(patch: pytest.MonkeyPatch) -> None:
 
 
 def follow_without_fsync(patch: pytest.MonkeyPatch) -> None:
-    """With flush.messages=1 a follower acknowledges what is in its page cache."""
+    """Make a follower acknowledge unflushed records although the topic has flush.messages=1."""
     patch.setattr(
         fetcher.ReplicaFetcher,
         "_fetch_next",
@@ -213,7 +214,7 @@ def follow_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def read_beyond_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
-    """Consumers are served all that the leader has."""
+    """Serve consumers the records above the high watermark too."""
     read = reading.PartitionReader._read_log
 
     def unbounded(
@@ -228,19 +229,19 @@ def read_beyond_the_high_watermark(patch: pytest.MonkeyPatch) -> None:
 
 
 def skip_alter_partition_epoch_check(patch: pytest.MonkeyPatch) -> None:
-    """A deposed leader may still say who is in sync."""
+    """Make the controller accept ISR changes from a deposed leader."""
     patch.setattr(alter_partition, "_check_epochs", lambda partition, leader, report: None)
 
 
 def keep_offline_brokers_in_isr(patch: pytest.MonkeyPatch) -> None:
-    """An unclean stop costs nobody its place."""
+    """Keep a broker in the ISRs and in its leaderships when it goes offline."""
     patch.setattr(
         brokers, "handle_broker_offline", lambda state, broker_id, *, unclean=False: iter(())
     )
 
 
 def keep_unclean_brokers_eligible(patch: pytest.MonkeyPatch) -> None:
-    """Who lost its page cache stays an eligible leader."""
+    """Keep a broker in the ELR after an unclean shutdown, which may have lost records."""
     goes = brokers.handle_broker_offline
 
     def trusting(state: Any, broker_id: int, *, unclean: bool = False) -> Any:
@@ -253,7 +254,7 @@ def keep_unclean_brokers_eligible(patch: pytest.MonkeyPatch) -> None:
 
 
 def respond_before_commit(patch: pytest.MonkeyPatch) -> None:
-    """Stored offsets are acknowledged when the coordinator has them."""
+    """Make a coordinator respond before its records are committed."""
 
     def apply(self: CoordinatorContext[Any], decision: Any, now: Any) -> bool:
         if decision.records and not self._append(decision, now):
@@ -267,7 +268,7 @@ def respond_before_commit(patch: pytest.MonkeyPatch) -> None:
 
 
 def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
-    """The shard is made anew from its log, and whoever waits there is sent away."""
+    """After a rejected write, make a coordinator reload its shard and fail all waiting requests."""
     apply = CoordinatorContext._apply
 
     def load(context: CoordinatorContext[Any]) -> None:
@@ -290,7 +291,7 @@ def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
 
 
 def return_stale_log_end(patch: pytest.MonkeyPatch) -> None:
-    """A new leader tells its high watermark although it lies behind what was told before."""
+    """Make a new leader answer ListOffsets while its high watermark may still be stale."""
     patch.setattr(offsets, "_lags_behind_its_epoch", lambda partition: False)
 
 
@@ -299,23 +300,23 @@ MUTANTS: dict[str, Mutant] = {
     "vote for anybody": mutant(vote_for_anybody),
     "half is a majority": mutant(half_is_a_majority),
     "metadata acknowledged before the fsync": mutant(acknowledge_metadata_before_the_fsync),
-    "metadata never cut": mutant(never_truncate_metadata),
+    "metadata log never truncated": mutant(never_truncate_metadata),
     "entries of former epochs committed": mutant(commit_entries_of_former_epochs),
-    "quorum leader looks for no divergence": mutant(lead_without_looking_for_divergence),
+    "quorum leader ignores divergence": mutant(lead_without_looking_for_divergence),
     "acknowledged before the high watermark": mutant(acknowledge_before_the_high_watermark),
     "high watermark without the slowest": mutant(count_a_majority_of_replicas),
     "minimum ISR forgotten": mutant(forget_the_minimum_isr),
     "proposed members not waited for": mutant(ignore_proposed_isr_members),
-    "proposed to leave, counted as gone": mutant(apply_isr_shrink_before_commit),
-    "log never cut": mutant(never_truncate),
-    "divergence never told": mutant(never_report_divergence),
+    "ISR shrink applied before its commit": mutant(apply_isr_shrink_before_commit),
+    "log never truncated": mutant(never_truncate),
+    "divergence never reported": mutant(never_report_divergence),
     "in sync without having caught up": mutant(join_without_catching_up),
     "high watermark beyond the log": mutant(high_watermark_beyond_the_log),
     "producers of replicated batches lost": mutant(lose_producers_of_replicated_batches),
     "follower acknowledges before the fsync": mutant(follow_without_fsync),
     "read beyond the high watermark": mutant(read_beyond_the_high_watermark),
     "epoch check of ISR reports skipped": mutant(skip_alter_partition_epoch_check),
-    "unclean stop costs nothing": mutant(keep_offline_brokers_in_isr),
+    "offline brokers stay in the ISR": mutant(keep_offline_brokers_in_isr),
     "unclean brokers stay eligible": mutant(keep_unclean_brokers_eligible),
     "offsets answered before commit": mutant(respond_before_commit),
     "loaded again after a refused write": mutant(
@@ -324,5 +325,5 @@ MUTANTS: dict[str, Mutant] = {
         faults=("refused writes",),
         light=True,
     ),
-    "end told too early": mutant(return_stale_log_end),
+    "stale log end offset returned": mutant(return_stale_log_end),
 }

@@ -6,7 +6,7 @@ import pytest
 
 @pytest.fixture
 def quiet() -> Iterator[None]:
-    """Log only errors, which the scenarios check: capturing the rest costs time."""
+    """Log only errors, which the scenarios check. Capturing the other messages would be slow."""
     logging.disable(logging.WARNING)
     yield
     logging.disable(logging.NOTSET)

@@ -13,15 +13,18 @@ SEEDS = 300
 
 
 class Mutant(NamedTuple):
-    """`run` simulates a seed. Only a violation that contains one of `symptoms` finds the bug, so a
-    patch that no longer fits the code and merely crashes it does not pass."""
+    """A planted bug. `plant` applies the patch, and `run` simulates one seed.
+
+    Only a violation that contains one of `symptoms` counts as finding the bug, so an outdated patch
+    that merely crashes the code does not pass.
+    """
 
     plant: Plant
     run: Callable[..., ClusterOutcome]
     symptoms: tuple[str, ...] = ("",)
 
     def find(self, first: int = 0) -> tuple[int, str] | None:
-        """(how many seeds it took, the violation); None if `SEEDS` were not enough."""
+        """Return (number of seeds tried, violation), or None if `SEEDS` seeds find nothing."""
         with pytest.MonkeyPatch.context() as patch:
             self.plant(patch)
             for seed in range(first, first + SEEDS):

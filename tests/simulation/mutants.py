@@ -1,6 +1,6 @@
-"""Planted bugs: each makes production code break one promise, as a careless change would.
+"""Planted bugs of a single broker, each of which breaks one guarantee as a careless change would.
 
-A mutant is applied with pytest's monkeypatch; the simulation has to find it by a broken promise.
+Each mutant is applied with pytest's monkeypatch, and the simulation must report a violation.
 """
 
 import asyncio
@@ -32,8 +32,8 @@ def mutant(
     faults: Sequence[str] = FAULTS,
 ) -> Mutant:
     def run(seed: int, until_violated: bool) -> ClusterOutcome:
-        # The checkers inside the broker often report first. A symptom that a client sees comes
-        # later, so a mutant that names one must run to the end.
+        # The checkers that inspect the broker often report first. A symptom that a client sees
+        # comes later, so a mutant that names a symptom must run to the end.
         stop_early = until_violated and not symptoms
         return run_cluster(
             seed, topology="1", durability=durability, faults=faults, until_violated=stop_early
@@ -47,7 +47,7 @@ POWER_LOSSES = ("power", "power at an operation")
 
 
 def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
-    """flush.messages=1, and nobody flushes."""
+    """Skip the fsync that flush.messages=1 requires."""
 
     flush_once = UnflushedFiles._flush_once
 
@@ -62,7 +62,7 @@ def acknowledge_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def acknowledge_before_the_write(patch: pytest.MonkeyPatch) -> None:
-    """Batches lie in a buffer of the process for 20 ms, and are acknowledged meanwhile."""
+    """Keep batches in a process buffer for 20 ms, and acknowledge them in the meantime."""
     write = SimFile.append
 
     def buffered(self: SimFile, buffers: Sequence[Buffer]) -> int:
@@ -83,7 +83,7 @@ def acknowledge_before_the_write(patch: pytest.MonkeyPatch) -> None:
 
 
 def read_before_fsync(patch: pytest.MonkeyPatch) -> None:
-    """flush.messages=1 delays the answer, and consumers see what is not durable yet."""
+    """Let consumers read records that are not flushed yet, despite flush.messages=1."""
 
     def advance(self: Partition) -> bool:
         moved = self.high_watermark < self.log.log_end_offset
@@ -94,12 +94,12 @@ def read_before_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def recover_without_crc(patch: pytest.MonkeyPatch) -> None:
-    """Recovery believes every batch whose header looks right."""
+    """Make log recovery accept every batch with a plausible header, without checking its CRC."""
     patch.setattr(batches, "has_valid_crc", lambda batch: True)
 
 
 def forget_directory_fsync(patch: pytest.MonkeyPatch) -> None:
-    """Files are synced, their names are not."""
+    """Sync files, but not the directories that contain them."""
 
     def nothing(self: DiskJobs, path: str, before: int) -> Iterator[float]:
         yield 0.0
@@ -108,7 +108,7 @@ def forget_directory_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def forget_producers_at_recovery(patch: pytest.MonkeyPatch) -> None:
-    """After a crash nobody remembers which batches are already there."""
+    """Drop the producer state, so that the broker cannot detect duplicates after a crash."""
 
     def nothing(*_: Any, **__: Any) -> None:
         return None
@@ -119,18 +119,18 @@ def forget_producers_at_recovery(patch: pytest.MonkeyPatch) -> None:
 
 
 def never_truncate(patch: pytest.MonkeyPatch) -> None:
-    """Recovery finds a damaged batch and leaves it there."""
+    """Make log recovery leave a corrupt batch in the file."""
     patch.setattr(SimFile, "truncate", lambda self, size: None)
 
 
 def replace_missing_logs_with_empty_logs(patch: pytest.MonkeyPatch) -> None:
-    """A replica whose log is not there gets an empty one; an empty mount point is formatted."""
+    """Create empty logs for replicas on a missing disk, and format its empty mount point."""
     patch.setattr(AbsentLogs, "find", lambda *_: None)
     patch.setattr(log_directories, "names_a_directory", lambda directory: False)
 
 
 def skip_log_start_checkpoint(patch: pytest.MonkeyPatch) -> None:
-    """DeleteRecords is answered, and its checkpoint follows within a minute."""
+    """Respond to DeleteRecords without waiting for the checkpoint of the log start offset."""
 
     async def later(self: LogManager, partitions: Any) -> None:
         return None
@@ -151,7 +151,7 @@ MUTANTS: dict[str, Mutant] = {
         forget_directory_fsync, "could undo the creation", durability="fsync"
     ),
     "producers forgotten at recovery": mutant(forget_producers_at_recovery, faults=KILLS),
-    "torn tail not cut": mutant(never_truncate, faults=POWER_LOSSES),
+    "torn tail not truncated": mutant(never_truncate, faults=POWER_LOSSES),
     "missing disk replaced by empty logs": mutant(
         replace_missing_logs_with_empty_logs, ", is lost", "changed from", faults=("missing disk",)
     ),

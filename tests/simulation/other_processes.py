@@ -1,4 +1,4 @@
-"""A run of the simulation in another process, where hashes and addresses differ."""
+"""Runs the simulation in a subprocess, where string hashes and object addresses differ."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 
 def output_of_subprocess(arguments: Sequence[str]) -> str:
-    """All that `python -m minikafka.sim` prints, with another hash seed than this process has."""
+    """Return the output of `python -m minikafka.sim`, run with a different PYTHONHASHSEED."""
     command = [sys.executable, "-m", "minikafka.sim", *arguments]
     hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}

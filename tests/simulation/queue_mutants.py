@@ -1,4 +1,4 @@
-"""Planted bugs of share groups and streams groups, each with the guarantees that may catch it."""
+"""Planted bugs of share groups and streams groups, each with the guarantees that it may violate."""
 
 from dataclasses import replace as changed
 from functools import partial
@@ -100,7 +100,7 @@ def assign_one_standby_less(original: Any, before: Any, after: Any, tasks: Any, 
 
 
 async def _return_immediately(*_: object) -> None:
-    """Waits for nothing."""
+    """Do nothing, in place of a coroutine that would wait."""
 
 
 def mutant(plant: Plant, *symptoms: str, nodes: str = "1", faults: Any = FAULTS) -> Mutant:

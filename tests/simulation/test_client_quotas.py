@@ -1,4 +1,4 @@
-"""Whole brokers hold clients to their quotas; in virtual time."""
+"""Brokers enforce client quotas. These tests run in virtual time."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -41,7 +41,7 @@ async def limit(world: World, client_id: str | None = SLOW, **quotas: float | No
 
 
 async def fill(world: World, records: int, size: int, **options: Any) -> float:
-    """Send numbered records, a batch each; returns the seconds that it took."""
+    """Send numbered records, one per batch, and return the elapsed seconds."""
     began = now()
     async with Producer(world.bootstrap, batch_bytes=1, **options) as producer:
         await producer.send_many(world.name, [b"%*d" % (size, n) for n in range(records)])
@@ -51,7 +51,7 @@ async def fill(world: World, records: int, size: int, **options: Any) -> float:
 
 @asynccontextmanager
 async def throttle_ignoring_client(world: World) -> AsyncIterator[Channel]:
-    """A client that does not wait when it is told to."""
+    """Open a connection that ignores the throttle time in responses."""
     host, port = world.bootstrap.split(",")[0].split(":")
     channel = await open_channel(host, int(port), client_id=SLOW, timeout_s=30)
     yield channel
@@ -60,11 +60,11 @@ async def throttle_ignoring_client(world: World) -> AsyncIterator[Channel]:
 
 @pytest.mark.parametrize("acks", ["all", 1, 0])
 @scenario(simulated="1", settings=THREE_SAMPLES)
-async def test_a_producer_gets_its_rate(world: World, acks: Any) -> None:
+async def test_producer_is_throttled_to_its_quota(world: World, acks: Any) -> None:
     await world.create()
     await limit(world, producer_byte_rate=10_000)
     options = {"client_id": SLOW, "acks": acks, "close_timeout_ms": 60_000}
-    if acks:  # a throttle is longer than that
+    if acks:  # The throttle time exceeds this timeout.
         options["request_timeout_ms"] = 400
     assert 12 < await fill(world, 40, 5000, **options) < 22
     assert await take(await world.consumer(), 40) == list(range(40))
@@ -75,7 +75,7 @@ async def test_a_producer_gets_its_rate(world: World, acks: Any) -> None:
 
 @pytest.mark.parametrize("size", [5000, 50_000], ids=["small batches", "batches above the quota"])
 @scenario(simulated="1", settings=THREE_SAMPLES)
-async def test_a_consumer_gets_every_record_at_its_rate(world: World, size: int) -> None:
+async def test_throttled_consumer_receives_every_record(world: World, size: int) -> None:
     records = 200_000 // size
     await world.create()
     await fill(world, records, size)
@@ -83,12 +83,12 @@ async def test_a_consumer_gets_every_record_at_its_rate(world: World, size: int)
     began = now()
     consumer = await world.consumer(client_id=SLOW, request_timeout_ms=400)
     assert await take(consumer, records) == list(range(records))
-    assert 9 <= now() - began < 60  # as in Kafka, a full response needs an empty window
+    assert 9 <= now() - began < 60  # As in Kafka, a full response needs an empty quota window.
     assert consumer.metrics()["throttle-time-total"] > 5000
 
 
 @scenario(simulated="1", settings=THREE_SAMPLES)
-async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> None:
+async def test_fetch_session_later_receives_data_withheld_by_throttling(world: World) -> None:
     await world.create()
     await fill(world, 10, 5000)
     await world.admin.create_partitions(world.name, 2)
@@ -121,17 +121,17 @@ async def test_a_fetch_session_is_sent_later_what_was_withheld(world: World) -> 
 
 
 @scenario(simulated="3")
-async def test_replication_is_exempt_from_a_default(world: World) -> None:
+async def test_replication_is_exempt_from_default_quota(world: World) -> None:
     await world.admin.create_topic(NewTopic(world.name, 1, 3, {"min.insync.replicas": 3}))
     await limit(world, None, consumer_byte_rate=1)
     assert await fill(world, 20, 5000) < 5
 
 
 @scenario(simulated="1")
-async def test_request_time_throttles_for_a_sample_at_most(
+async def test_request_quota_throttles_for_at_most_one_sample(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ticks = count(step=20_000_000)  # no time passes in a simulated request
+    ticks = count(step=20_000_000)  # A simulated request would otherwise take no time.
     monkeypatch.setattr(WallClock, "now_ns", lambda _: next(ticks))
     await limit(world, request_percentage=1)
     async with throttle_ignoring_client(world) as channel:
@@ -143,13 +143,13 @@ async def test_request_time_throttles_for_a_sample_at_most(
 
 
 @pytest.mark.parametrize("through", ["1", "3"])
-def test_mutations(request: pytest.FixtureRequest, through: str) -> None:
+def test_controller_mutation_quota(request: pytest.FixtureRequest, through: str) -> None:
     window = {"controller.quota.window.num": "2", "controller.quota.window.size.seconds": "3"}
     scenario(simulated=through, settings=window)(mutations)(request)
 
 
 async def mutations(world: World) -> None:
-    """The bucket holds six partitions."""
+    """Check the controller mutation quota, whose token bucket holds six partitions."""
 
     async def create(name: str, partitions: int, version: int) -> tuple[int, int]:
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
@@ -159,10 +159,13 @@ async def mutations(world: World) -> None:
 
     await limit(world, controller_mutation_rate=1)
     async with throttle_ignoring_client(world) as channel:
-        assert await create("overdraws", 16, 7) == (0, 0)
+        assert await create("overdraws", 16, 7) == (ErrorCode.NONE, 0)
         assert await create("refused", 1, 7) == (ErrorCode.THROTTLING_QUOTA_EXCEEDED, 10)
         assert await create("of an old client", 5, 5) == (ErrorCode.INVALID_TOPIC_EXCEPTION, 0)
-        assert await create("old", 5, 5) == (0, 5)  # the connection was muted until now
+        assert await create("old", 5, 5) == (
+            ErrorCode.NONE,
+            5,
+        )  # The connection was muted until now.
     await world.admin.create_topic(NewTopic("of-another", 20, 1))
     async with Admin(world.bootstrap, client_id=SLOW) as admin:
         began = now()

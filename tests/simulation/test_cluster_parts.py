@@ -1,4 +1,6 @@
-"""What a simulated cluster is made of: parameters, schedules, topologies, what is committed."""
+"""Unit tests for the parts of a simulated cluster: parameters, schedules, topologies and committed
+logs.
+"""
 
 import asyncio
 from random import Random
@@ -23,7 +25,7 @@ def batch(offset: int, value: bytes, epoch: int = 0) -> Batch:
     return Batch(read_header(data), bytes(data))
 
 
-def test_every_seed_makes_settings_that_a_broker_takes() -> None:
+def test_every_seed_draws_valid_broker_settings() -> None:
     for seed in range(60):
         parameters = random_parameters(Random(f"climate {seed}").random, None)
         BrokerSettings.parse(parameters.settings)
@@ -31,7 +33,7 @@ def test_every_seed_makes_settings_that_a_broker_takes() -> None:
         assert parameters.faults
 
 
-def test_a_schedule_is_drawn_from_the_seed_alone() -> None:
+def test_schedule_depends_only_on_the_seed() -> None:
     parameters = random_parameters(Random("climate").random, "3")
     first = draw_schedule(Random("schedule").random, parameters)
     assert first == draw_schedule(Random("schedule").random, parameters)
@@ -41,9 +43,7 @@ def test_a_schedule_is_drawn_from_the_seed_alone() -> None:
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 @pytest.mark.parametrize("dynamic_voters", [False, True])
-def test_the_nodes_of_a_cluster_are_formatted_for_each_other(
-    topology: str, dynamic_voters: bool
-) -> None:
+def test_nodes_are_formatted_with_one_cluster_id(topology: str, dynamic_voters: bool) -> None:
     with simulation(1) as loop:
         nodes = make_nodes(loop, TOPOLOGIES[topology], {}, dynamic_voters=dynamic_voters)
         identities = {node.disk.surely("/data/meta.properties") or b"" for node in nodes}
@@ -52,7 +52,7 @@ def test_the_nodes_of_a_cluster_are_formatted_for_each_other(
         assert len(clusters) == 1
 
 
-def test_cuts_that_overlap_do_not_heal_each_other() -> None:
+def test_overlapping_cuts_must_each_be_healed() -> None:
     with simulation(0) as loop:
         network = loop.network
         arrived: list[str] = []
@@ -96,7 +96,7 @@ def test_a_log_is_read_from_the_bytes_on_the_disk() -> None:
     assert list(reader.below(4)) == [other]
 
 
-def test_what_is_committed_gives_way_only_where_it_is_at_risk() -> None:
+def test_only_batches_at_risk_may_be_overwritten() -> None:
     log = CommittedLog()
     for offset in range(3):
         one = batch(offset, b"%d" % offset)
@@ -109,7 +109,7 @@ def test_what_is_committed_gives_way_only_where_it_is_at_risk() -> None:
     assert not log.forget(0, 2)
 
 
-def test_a_schedule_shrinks_to_what_is_needed() -> None:
+def test_shrink_keeps_only_the_necessary_faults() -> None:
     tried: list[list[int]] = []
 
     def fails(kept: list[int]) -> bool:

@@ -32,7 +32,7 @@ RARE = {
     "records deleted",
     "torn log cut at the start",
 }
-"""Branches that want for more seeds than CI has: `--minutes 60 --all-branches` insists on them."""
+"""These branches need more seeds than CI runs. `--minutes 60 --all-branches` requires them too."""
 
 pytestmark = pytest.mark.usefixtures("quiet")
 
@@ -43,16 +43,16 @@ def run(topology: str, seed: int) -> ClusterOutcome:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_promises_hold_whatever_becomes_of_a_cluster(seed: int) -> None:
+def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     outcome = run("any", seed)
     assert outcome.violations == [], f"python -m minikafka.sim --nodes any --light --seed {seed}"
     assert outcome.acknowledged > 0
 
 
-def test_what_matters_has_happened() -> None:
-    """A promise that nothing has tried is not kept, it was only given."""
+def test_seeds_reach_all_common_branches() -> None:
+    """Passing seeds prove little unless difficult situations occur in them."""
     missing = set(BRANCHES) - RARE
-    # Any change of timing changes what a seed does, so this takes more seeds if it must.
+    # Any change of timing changes what each seed does, so the test runs more seeds if needed.
     for seed in range(5 * SEEDS):
         missing -= run("any", seed).reached.keys()
         if not missing:
@@ -60,20 +60,20 @@ def test_what_matters_has_happened() -> None:
     assert missing == set()
 
 
-def test_a_cluster_repeats_itself_in_another_process() -> None:
+def test_seed_is_reproducible_in_another_process() -> None:
     """The digest covers every event of the trace."""
     output = output_of_subprocess(["--nodes", "3", "--seed", "18", "--light"])
     assert f"ok, digest {run('3', 18).digest:08x}" in output
     assert run("3", 18).digest != run("3", 26).digest
 
 
-def test_a_failing_cluster_says_how_to_run_it_again_with_fewer_faults(
+def test_failing_seed_prints_command_with_fewer_faults(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def judge(self: ClientHistory, topic: str, found: object) -> None:
+    def fail(self: ClientHistory, topic: str, found: object) -> None:
         self._findings.violate("on purpose", topic)
 
-    monkeypatch.setattr(ClientHistory, "check_final_state", judge)
+    monkeypatch.setattr(ClientHistory, "check_final_state", fail)
     monkeypatch.setattr(
         sys, "argv", ["sim", "--nodes", "3", "--seed", "18", "--light", "--shrink", "--story"]
     )

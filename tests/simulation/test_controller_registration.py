@@ -1,4 +1,4 @@
-"""A controller that starts while the active one cannot write still registers (KIP-919)."""
+"""A controller still registers if it starts while the active controller cannot write (KIP-919)."""
 
 import asyncio
 
@@ -25,7 +25,7 @@ async def restart_while_the_leaders_disk_is_full(cluster: SimCluster) -> None:
     assert controllers[follower].incarnation_id != before
 
 
-def test_it_is_registered_once_there_is_room() -> None:
+def test_controller_registers_once_the_leader_has_disk_space() -> None:
     with simulation(limit_s=60) as loop:
         cluster = SimCluster(loop, ClusterParameters("3", {}))
         loop.run_until_complete(restart_while_the_leaders_disk_is_full(cluster))

@@ -1,6 +1,6 @@
-"""Voters that lose their disks, and what a node says when it cannot start.
+"""Voters that lose their disks, and the messages of a node that cannot start.
 
-More seeds: `python -m minikafka.sim --workload disks --nodes any --seeds 1000`.
+To run more seeds, use `python -m minikafka.sim --workload disks --nodes any --seeds 1000`.
 """
 
 import asyncio
@@ -23,13 +23,13 @@ from minikafka_client import Admin, NewTopic
 @pytest.mark.usefixtures("quiet")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("mishap", DISK_FAULTS)
-def test_no_metadata_is_given_up(disk_fault: str, seed: int) -> None:
+def test_disk_loss_never_discards_committed_metadata(disk_fault: str, seed: int) -> None:
     assert run_lost_disks(seed, faults=[disk_fault]).violations == []
 
 
 @pytest.mark.usefixtures("quiet")
-def test_running_brokers_that_have_registered_with_an_empty_controller() -> None:
-    """Its snapshot then has their directories."""
+def test_running_brokers_register_with_an_empty_controller() -> None:
+    """The new controller's snapshot then contains the brokers' directory ids."""
     assert run_lost_disks(66).violations == []
 
 
@@ -43,7 +43,7 @@ def play(topology: str, scenario: Callable[[list[BrokerNode]], Awaitable[None]])
         loop.run_until_complete(run())
 
 
-def test_a_start_says_whom_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
+def test_startup_logs_the_voters_that_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
         nodes[0].start()
         await asyncio.sleep(30)
@@ -61,7 +61,7 @@ def test_a_start_says_whom_it_waits_for(caplog: pytest.LogCaptureFixture) -> Non
     assert any("leads the quorum, after" in line for line in caplog.messages)
 
 
-def test_a_sole_voter_does_not_cut_damaged_metadata() -> None:
+def test_sole_voter_does_not_truncate_corrupt_metadata() -> None:
     segment = f"{DIRECTORY}/{0:020d}.log"
 
     async def starts_on(node: BrokerNode, files: dict[str, bytes]) -> bool:
@@ -90,7 +90,7 @@ def test_a_sole_voter_does_not_cut_damaged_metadata() -> None:
 
 @pytest.mark.usefixtures("quiet")
 @pytest.mark.parametrize("is_standalone", [False, True])
-def test_a_voter_formatted_for_another_cluster_ends_no_other(is_standalone: bool) -> None:
+def test_voter_from_another_cluster_does_not_stop_other_nodes(is_standalone: bool) -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
         foreign_node, *others = nodes
         for node in nodes:
@@ -132,7 +132,7 @@ def replace_disk(node: BrokerNode) -> None:
 
 
 async def start_with_a_topic(nodes: list[BrokerNode]) -> None:
-    """The first of them, a controller, keeps its whole log; the others have snapshots."""
+    """Start the nodes and create a topic. All nodes except the first controller trim their logs."""
     for node in nodes:
         node.configure({} if node is nodes[0] else SHORT_LOG)
         node.start()
@@ -151,7 +151,7 @@ async def recovers_from_snapshot(node: BrokerNode) -> bool:
 
 
 @pytest.mark.usefixtures("quiet")
-def test_a_controller_returns_after_all_topics_and_brokers_were_replaced() -> None:
+def test_controller_rejoins_after_all_topics_and_brokers_were_replaced() -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
         await start_with_a_topic(nodes)
         nodes[0].crash(power=False)
@@ -165,8 +165,8 @@ def test_a_controller_returns_after_all_topics_and_brokers_were_replaced() -> No
 
 
 @pytest.mark.usefixtures("quiet")
-def test_a_log_whose_last_known_commit_is_inside_of_a_batch() -> None:
-    """After an unclean stop a broker's registration shares its batch with other changes."""
+def test_controller_rejoins_if_last_known_commit_is_inside_a_batch() -> None:
+    """After an unclean shutdown, a broker's registration shares its batch with other changes."""
 
     async def scenario(nodes: list[BrokerNode]) -> None:
         await start_with_a_topic(nodes)
@@ -183,7 +183,7 @@ def test_a_log_whose_last_known_commit_is_inside_of_a_batch() -> None:
 
 
 @pytest.mark.usefixtures("quiet")
-def test_a_broker_without_topics_keeps_its_quotas_from_a_foreign_snapshot() -> None:
+def test_broker_with_only_quotas_rejects_a_foreign_snapshot() -> None:
     async def scenario(nodes: list[BrokerNode]) -> None:
         controller, old, new, _ = nodes
         empty = controller.copy_files()
@@ -198,7 +198,7 @@ def test_a_broker_without_topics_keeps_its_quotas_from_a_foreign_snapshot() -> N
         controller.replace_files(empty)
         controller.configure(SHORT_LOG)
         controller.start()
-        for _ in range(2):  # its second registration lies behind the old log's end
+        for _ in range(2):  # The second registration lands beyond the end of the old log.
             new.crash(power=False)
             new.start()
             await asyncio.sleep(15)

@@ -1,6 +1,6 @@
-"""The test of the checkers: planted bugs are found.
+"""Tests the simulation's checkers by requiring that they find planted bugs.
 
-Those that need many seeds of a cluster are left to `python -m long_runs.find_mutants`.
+Bugs that need many seeds are searched for only by `python -m long_runs.find_mutants`.
 """
 
 import pytest
@@ -42,10 +42,10 @@ FOUND_SOON = (
 
 
 @pytest.mark.parametrize("name", FOUND_SOON)
-def test_a_planted_bug_is_found(name: str) -> None:
+def test_planted_bug_is_found(name: str) -> None:
     assert MUTANTS[name].find() is not None
 
 
 @pytest.mark.parametrize("name", [name for name in MUTANTS if name not in FOUND_SOON])
-def test_the_other_bugs_can_still_be_planted(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    MUTANTS[name].plant(monkeypatch)  # raises if what it replaces has been renamed
+def test_slow_mutants_still_apply_to_the_code(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    MUTANTS[name].plant(monkeypatch)  # This raises if the patched attribute has been renamed.

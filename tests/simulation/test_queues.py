@@ -1,4 +1,4 @@
-"""A share of the seeds of queues and streams groups; docs/simulation.md says how to run more."""
+"""A smoke test of the `queues` workload. docs/simulation.md explains how to run more seeds."""
 
 from functools import cache
 
@@ -23,12 +23,12 @@ def run(nodes: str, seed: int) -> ClusterOutcome:
 
 
 @pytest.mark.parametrize(("nodes", "seed"), SEEDS)
-def test_the_guarantees_hold(nodes: str, seed: int) -> None:
+def test_smoke_seeds_violate_no_guarantee(nodes: str, seed: int) -> None:
     assert run(nodes, seed).acknowledged > 0
 
 
-def test_every_situation_occurs() -> None:
-    """Any change of timing changes what a seed does, so this takes more seeds if it must."""
+def test_seeds_reach_all_branches() -> None:
+    """Any change of timing changes what each seed does, so the test runs more seeds if needed."""
     missing = set(BRANCHES)
     for nodes, seed in [*SEEDS, *(("1", seed) for seed in range(6, 300))]:
         missing -= run(nodes, seed).reached.keys()
@@ -37,6 +37,6 @@ def test_every_situation_occurs() -> None:
     assert missing == set()
 
 
-def test_a_seed_repeats_itself_in_another_process() -> None:
+def test_seed_is_reproducible_in_another_process() -> None:
     output = output_of_subprocess(["--workload", "queues", "--nodes", "3", "--seed", "0"])
     assert f"ok, digest {run('3', 0).digest:08x}" in output

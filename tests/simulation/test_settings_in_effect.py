@@ -1,13 +1,16 @@
-"""Every setting that may change while a broker runs holds where it is acted upon: when it stands in
-the file, when it is altered, and after the next start. Another one needs a line in two tables here.
+"""Every dynamic broker setting reaches the object that uses it.
+
+That is checked for a value from the properties file, after AlterConfigs, and after a restart. A new
+dynamic setting needs an entry in `NON_DEFAULT_VALUES` and in `effective_values`, or in
+`TESTED_ELSEWHERE`.
 """
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from harness.waiting import eventually
 
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.ssl import SslSettings
@@ -65,7 +68,8 @@ NON_DEFAULT_VALUES = {
     "unclean.leader.election.enable": "true",
 }
 
-#: of one broker, looked up at each use, read when a node starts, or not described to anybody
+#: These settings are per broker, are looked up at each use, are read only at startup, or are hidden
+#: from DescribeConfigs.
 TESTED_ELSEWHERE = {
     "config.providers",
     "cordoned.log.dirs",
@@ -82,7 +86,7 @@ TESTED_ELSEWHERE = {
 
 
 def effective_values(broker: Broker) -> dict[str, str | None]:
-    """The values of `NON_DEFAULT_VALUES` in the objects that act by them."""
+    """Return the values of the tested settings as found in the objects that use them."""
     server = broker._server
     assert server is not None
     assert server._services is not None
@@ -109,7 +113,7 @@ def effective_values(broker: Broker) -> dict[str, str | None]:
     return texts
 
 
-def test_none_is_forgotten() -> None:
+def test_every_dynamic_setting_is_covered() -> None:
     dynamic = {k for k, s in BrokerSettings.declarations.items() if s.dynamic and s.acted_upon}
     assert dynamic == NON_DEFAULT_VALUES.keys() | TESTED_ELSEWHERE
 
@@ -127,13 +131,12 @@ async def described(admin: Admin) -> dict[str, str | None]:
 
 
 async def ready(node: BrokerNode) -> Broker:
-    while True:
-        if node.broker is not None and node.broker.addresses:
-            return node.broker
-        await asyncio.sleep(0.1)
+    await eventually(lambda: node.broker is not None and node.broker.addresses, interval_s=0.1)
+    assert node.broker is not None
+    return node.broker
 
 
-def test_from_the_file() -> None:
+def test_settings_from_the_file_take_effect() -> None:
     async def check(node: BrokerNode) -> None:
         await ready(node)
         async with Admin(node.address) as admin:
@@ -145,9 +148,9 @@ def test_from_the_file() -> None:
 
 
 @pytest.mark.parametrize("resource", ["", "1"])
-def test_altered_and_after_the_next_start(resource: str) -> None:
+def test_altered_settings_take_effect_and_survive_a_restart(resource: str) -> None:
     altered = dict(NON_DEFAULT_VALUES)
-    # Eligible leader replicas want one value for all brokers, always (KIP-966).
+    # With eligible leader replicas, this setting can only be set cluster-wide (KIP-966).
     min_isr = altered.pop("min.insync.replicas")
 
     async def check(node: BrokerNode) -> None:

@@ -1,5 +1,6 @@
-"""The states of share groups between their coordinators, on three simulated nodes; and the
-internal topics of streams groups."""
+"""Share group state across coordinators on three simulated nodes, and the internal topics of
+streams groups.
+"""
 
 import asyncio
 
@@ -26,7 +27,7 @@ SETTINGS = {
 
 
 class Operator:
-    """Asks the coordinator of the group `g`, wherever it is."""
+    """A client that sends requests to the current coordinator of the group `g`."""
 
     def __init__(self, stage):
         self.stage = stage
@@ -66,7 +67,7 @@ class Operator:
             await self.beat()
 
     async def offsets(self, partitions=None):
-        """(start offset, lag) by partition."""
+        """Return (start offset, lag) for each partition."""
         topic = describe.DescribeShareGroupOffsetsRequestTopic(
             topic_name="t", partitions=partitions
         )
@@ -99,7 +100,7 @@ class Operator:
 
 
 async def with_topic(stage):
-    """The topic `t`: three partitions of ten records."""
+    """Create the topic `t` with three partitions of ten records each, and return an operator."""
     async with Admin(f"b1:{PORT}") as admin, Producer(f"b1:{PORT}") as producer:
         await admin.create_topic(NewTopic("t", partitions=3, replication_factor=3))
         for number in range(30):
@@ -108,29 +109,43 @@ async def with_topic(stage):
 
 
 @simulated("3", SETTINGS)
-async def test_an_operator_moves_and_removes_a_queue(stage):
+async def test_alter_and_delete_share_group_offsets_and_group(stage):
     operator = await with_topic(stage)
-    assert await operator.alter({0: 2, 1: 10, 7: 0}) == [0, 0, 3]
+    assert await operator.alter({0: 2, 1: 10, 7: 0}) == [
+        ErrorCode.NONE,
+        ErrorCode.NONE,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ]
     assert await operator.offsets() == {0: (2, 8), 1: (10, 0)}
     async with Admin(f"b1:{PORT}") as admin:
         await admin.delete_records({TopicPartition("t", 0): 6})
-    assert await operator.offsets([0, 7]) == {0: (2, 4), 7: (-1, -1)}, "deleted ones do not wait"
+    assert await operator.offsets([0, 7]) == {0: (2, 4), 7: (-1, -1)}, (
+        "deleted records do not count as lag"
+    )
     await operator.work()
     assert operator.partitions == [0, 1, 2]
-    assert (await operator.offsets())[2] == (-1, -1), "it was there all the time: by the config"
+    assert (await operator.offsets())[2] == (-1, -1), (
+        "an original partition starts where the config says"
+    )
     refusals = await operator.alter({0: 0}), await operator.forget(), await operator.delete_group()
     assert refusals == (ErrorCode.NON_EMPTY_GROUP,) * 3
     await operator.beat(-1)
-    assert [await operator.forget(), await operator.forget()] == [0, 3]
+    assert [await operator.forget(), await operator.forget()] == [
+        ErrorCode.NONE,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ]
     assert (await operator.offsets(), await operator.offsets([1])) == ({}, {1: (-1, -1)})
-    assert await operator.alter({1: 4}) == [0]
-    assert [await operator.delete_group(), await operator.delete_group()] == [0, 69]
+    assert await operator.alter({1: 4}) == [ErrorCode.NONE]
+    assert [await operator.delete_group(), await operator.delete_group()] == [
+        ErrorCode.NONE,
+        ErrorCode.GROUP_ID_NOT_FOUND,
+    ]
     assert await operator.offsets([1]) == {1: (-1, -1)}
 
 
 @simulated("3", SETTINGS)
-async def test_a_partition_that_is_added_begins_with_its_first_record(stage):
-    """KAFKA-20742; also when it was added while nobody was there."""
+async def test_added_partition_starts_at_its_first_record(stage):
+    """This holds even if the partition was added while the group was empty (KAFKA-20742)."""
     operator = await with_topic(stage)
     await operator.work()
     await operator.beat(-1)
@@ -143,11 +158,12 @@ async def test_a_partition_that_is_added_begins_with_its_first_record(stage):
 
 
 @simulated("3", SETTINGS | {"share.coordinator.state.topic.min.isr": "3"})
-async def test_the_next_coordinator_makes_what_the_last_could_not(stage):
+async def test_new_coordinator_finishes_pending_initialization(stage):
     operator = await with_topic(stage)
     coordinator = await operator.coordinator()
     bystander = next(name for name in stage.nodes if name != coordinator)
-    stage.nodes[bystander].crash(power=False)  # No state can be written without it.
+    # Without this broker, the state topic is below min.insync.replicas.
+    stage.nodes[bystander].crash(power=False)
     await asyncio.sleep(15)
     await operator.work()
     assert operator.partitions == []
@@ -160,7 +176,7 @@ async def test_the_next_coordinator_makes_what_the_last_could_not(stage):
 
 
 @simulated("3", SETTINGS)
-async def test_internal_topics_are_created_or_the_member_is_told_why_not(stage):
+async def test_streams_internal_topics_are_created_or_failure_is_reported(stage):
     operator = await with_topic(stage)
     compacted = [streams.KeyValue(key="cleanup.policy", value="compact")]
     changelogs = [

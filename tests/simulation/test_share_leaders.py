@@ -1,4 +1,4 @@
-"""Rare turns between the leader of a share partition and its coordinators, one by one."""
+"""Rare races between the leader of a share partition and its coordinators."""
 
 import asyncio
 
@@ -19,7 +19,7 @@ PARTITION = TopicPartition("jobs", 0)
 
 @simulated(None, SETTINGS)
 async def test_a_late_initialization_skips_no_record(stage):
-    """A group coordinator that was cut off sends it when its successor's has long been used."""
+    """A cut-off group coordinator sends its initialization long after its successor did."""
     async with Queue(BOOTSTRAP, "jobs") as queue:
         await queue.create(start_offset=-1)
         first = await queue.worker()
@@ -31,7 +31,7 @@ async def test_a_late_initialization_skips_no_record(stage):
 
 
 @simulated(None, SETTINGS)
-async def test_an_operator_leaves_the_start_to_the_config_again(stage):
+async def test_altering_offset_to_minus_one_restores_auto_offset_reset(stage):
     async with Queue(BOOTSTRAP, "jobs") as queue, Admin(BOOTSTRAP) as admin:
         await queue.create(auto_offset_reset="earliest")
         await queue.put(3)
@@ -41,7 +41,7 @@ async def test_an_operator_leaves_the_start_to_the_config_again(stage):
 
 
 @simulated(None, SETTINGS)
-async def test_locks_outlast_a_write_that_the_log_refuses(stage):
+async def test_locks_survive_a_rejected_state_write(stage):
     async with Queue(BOOTSTRAP, "jobs") as queue:
         await queue.create()
         await queue.put(3)
@@ -57,7 +57,7 @@ async def test_locks_outlast_a_write_that_the_log_refuses(stage):
 
 
 @simulated("1+3", SETTINGS)
-async def test_a_leader_that_has_missed_another_does_not_repeat_its_records(stage):
+async def test_leader_that_missed_a_failover_does_not_redeliver_records(stage):
     network = asyncio.get_running_loop().network
     (controller,) = (name for name in stage.nodes if not name.startswith("b"))
     async with Queue(f"b3:{PORT}", "jobs") as queue:

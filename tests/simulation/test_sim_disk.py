@@ -1,4 +1,6 @@
-"""What a kill and a loss of power leave on a simulated disk; faults, crash points, full disks."""
+"""The simulated disk: the effects of kills and power losses, injected errors, crash points and full
+disks.
+"""
 
 import asyncio
 import errno
@@ -13,7 +15,7 @@ from minikafka.sim.inode import PAGE, SECTOR, Loss
 
 
 def new_disk(seed: int = 0, loss: Loss = "mixed") -> tuple[SimDisk, Disk]:
-    """A disk with an empty durable directory /d."""
+    """Return a disk and its mount, with an empty, durable directory /d."""
     disk = SimDisk(seed)
     disk.loss = loss
     mount: Disk = disk.mount()
@@ -39,7 +41,7 @@ def test_a_kill_loses_nothing() -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-async def test_what_was_synced_survives_and_was_promised(seed: int) -> None:
+async def test_synced_data_is_reported_durable_and_survives_power_loss(seed: int) -> None:
     disk, mount = new_disk(seed)
     file = await durable_file(mount, "/d/a", b"x" * 10_000)
     file.append((b"y" * 10_000,))
@@ -82,7 +84,7 @@ async def test_a_file_whose_name_was_not_synced_may_be_gone() -> None:
     assert set(there) == {True, False}
 
 
-async def test_names_survive_in_their_order() -> None:
+async def test_directory_changes_survive_in_order() -> None:
     for seed in range(50):
         disk, mount = new_disk(seed)
         for name in "abc":
@@ -93,7 +95,7 @@ async def test_names_survive_in_their_order() -> None:
         assert left in ([], ["a"], ["a", "b"], ["a", "b", "c"], ["b", "c", "z"])
 
 
-async def test_a_replacement_leaves_the_old_or_the_new() -> None:
+async def test_atomic_replacement_leaves_old_or_new_content() -> None:
     found = set()
     for operation in range(1, 7):
         for moment in ("before", "within", "after"):
@@ -132,7 +134,7 @@ async def test_a_truncation_is_undone_by_a_loss_of_power_unless_synced() -> None
     assert disk.mount().read_bytes("/d/a") == b"x" * 100
 
 
-async def test_after_a_failed_fsync_the_pages_are_lost_although_the_next_one_succeeds() -> None:
+async def test_pages_of_failed_fsync_are_lost_even_if_next_fsync_succeeds() -> None:
     disk, mount = new_disk(loss="keep")
     file = await durable_file(mount, "/d/a", b"x" * PAGE)
     file.append((b"y" * PAGE,))
@@ -147,7 +149,7 @@ async def test_after_a_failed_fsync_the_pages_are_lost_although_the_next_one_suc
     assert disk.mount().read_bytes("/d/a") == b"x" * PAGE + bytes(PAGE) + b"z" * PAGE
 
 
-async def test_an_fsync_does_not_cover_what_is_written_while_it_runs() -> None:
+async def test_fsync_does_not_cover_concurrent_writes() -> None:
     disk, mount = new_disk(loss="lose")
     disk.flush_s = 0.001
     file = await durable_file(mount, "/d/a", b"1")
@@ -160,7 +162,7 @@ async def test_an_fsync_does_not_cover_what_is_written_while_it_runs() -> None:
     assert disk.surely("/d/a") == b"12"
 
 
-async def test_a_full_disk_takes_nothing_and_works_again_when_there_is_space() -> None:
+async def test_full_disk_rejects_writes_until_space_is_freed() -> None:
     disk, mount = new_disk()
     file = mount.open("/d/a")
     file.append((b"x" * 100,))
@@ -174,7 +176,7 @@ async def test_a_full_disk_takes_nothing_and_works_again_when_there_is_space() -
     mount.open("/d/b").append((b"z" * 150,))
 
 
-def test_faults_strike_where_and_as_often_as_they_are_told() -> None:
+def test_injected_errors_respect_path_and_count() -> None:
     disk, mount = new_disk()
     mount.open("/d/b").append((b"b",))
     file = mount.open("/d/a")
@@ -187,7 +189,7 @@ def test_faults_strike_where_and_as_often_as_they_are_told() -> None:
     assert mount.read_bytes("/d/a") == b"13"
 
 
-def test_bit_rot_is_read_and_stays() -> None:
+def test_flipped_bit_is_visible_to_reads() -> None:
     disk, mount = new_disk()
     mount.open("/d/a").append((b"abc",))
     disk.flip("/d/a", 1, 0x20)
@@ -196,7 +198,7 @@ def test_bit_rot_is_read_and_stays() -> None:
 
 @pytest.mark.parametrize("moment", ["before", "within", "after"])
 @pytest.mark.parametrize("power", [True, False])
-def test_a_crash_point_ends_the_process_at_its_operation(moment: CrashTiming, power: bool) -> None:
+def test_crash_point_kills_the_process_at_its_operation(moment: CrashTiming, power: bool) -> None:
     disk, mount = new_disk(loss="keep")
     file = mount.open("/d/a")
     disk.crash_at(2, power=power, moment=moment)
@@ -214,7 +216,7 @@ def test_a_crash_point_ends_the_process_at_its_operation(moment: CrashTiming, po
     assert not disk.crash_is_due
 
 
-def test_a_lock_is_free_after_a_crash_and_the_dead_cannot_release_the_new_one() -> None:
+def test_crash_frees_a_lock_and_old_holder_cannot_release_the_new_lock() -> None:
     disk, mount = new_disk()
     old = mount.lock("/d/.lock")
     with pytest.raises(BlockingIOError):
@@ -226,7 +228,7 @@ def test_a_lock_is_free_after_a_crash_and_the_dead_cannot_release_the_new_one() 
         disk.mount().lock("/d/.lock")
 
 
-def test_work_in_the_thread_goes_on_when_its_caller_is_cancelled() -> None:
+def test_background_work_continues_when_its_caller_is_cancelled() -> None:
     async def run() -> bytes:
         _, mount = new_disk()
         replacing = asyncio.ensure_future(mount.replace_atomically("/d/a", b"data"))
@@ -239,7 +241,7 @@ def test_work_in_the_thread_goes_on_when_its_caller_is_cancelled() -> None:
     assert asyncio.run(run()) == b"data"
 
 
-def test_one_seed_one_outcome() -> None:
+def test_power_loss_is_determined_by_the_seed() -> None:
     def outcome(seed: int) -> list[tuple[str, bytes]]:
         disk, mount = new_disk(seed)
         for number in range(10):

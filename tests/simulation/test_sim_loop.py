@@ -1,4 +1,6 @@
-"""What only a simulated loop can do: virtual time, crashes, pauses, skewed clocks, bad links."""
+"""Features specific to the simulated loop: virtual time, crashes, pauses, clock skew and network
+faults.
+"""
 
 import asyncio
 from collections.abc import Coroutine
@@ -14,7 +16,7 @@ from minikafka.sim.process import Machine
 
 
 class Peer(asyncio.Protocol):
-    """Keeps what it gets and how it ended."""
+    """A protocol that records the data it receives and how its connection ended."""
 
     def __init__(self) -> None:
         self.data = b""
@@ -23,7 +25,7 @@ class Peer(asyncio.Protocol):
         self.transport: asyncio.Transport
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = transport  # type: ignore[assignment]  # a stream's
+        self.transport = transport  # type: ignore[assignment]  # always a stream
 
     def data_received(self, data: bytes) -> None:
         self.data += data
@@ -53,13 +55,13 @@ def _resolved(future: "asyncio.Future[Peer]", peer: Peer) -> Peer:
     return peer
 
 
-def test_time_costs_nothing_and_is_exact() -> None:
+def test_virtual_time_jumps_to_the_next_timer() -> None:
     with simulation() as loop:
         loop.run_until_complete(asyncio.sleep(10 * 365 * 86_400))
         assert 0 <= loop.now - 10 * 365 * 86_400 < 0.001
 
 
-def test_far_away_from_zero_timers_still_fire() -> None:
+def test_timers_fire_at_very_large_clock_values() -> None:
     with simulation() as loop:
 
         async def run() -> float:
@@ -72,7 +74,7 @@ def test_far_away_from_zero_timers_still_fire() -> None:
         assert 0.1 <= loop.run_until_complete(run()) < 0.2
 
 
-def test_waiting_for_nothing_is_a_deadlock_that_names_who_waits() -> None:
+def test_deadlock_error_names_the_waiting_tasks() -> None:
     async def wait() -> None:
         await asyncio.get_running_loop().create_future()
 
@@ -82,12 +84,12 @@ def test_waiting_for_nothing_is_a_deadlock_that_names_who_waits() -> None:
             loop.run_forever()
 
 
-def test_too_long_a_scenario_ends() -> None:
+def test_scenario_fails_at_its_virtual_time_limit() -> None:
     with simulation(limit_s=10) as loop, pytest.raises(VirtualTimeout, match=r"10\.5"):
         loop.run_until_complete(asyncio.sleep(10.5))
 
 
-def test_the_failure_of_a_main_task_is_told_at_once() -> None:
+def test_failure_of_a_main_task_is_reported_immediately() -> None:
     async def fail() -> None:
         raise ValueError("on purpose")
 
@@ -98,7 +100,7 @@ def test_the_failure_of_a_main_task_is_told_at_once() -> None:
 
 
 @pytest.mark.parametrize("power", [True, False])
-def test_a_crash_runs_no_line_of_the_dead(power: bool) -> None:
+def test_crashed_process_runs_no_more_code(power: bool) -> None:
     events: list[str] = []
 
     async def work() -> None:
@@ -120,7 +122,9 @@ def test_a_crash_runs_no_line_of_the_dead(power: bool) -> None:
         assert events == []
 
 
-def test_what_the_dead_had_not_begun_is_not_missed(recwarn: pytest.WarningsRecorder) -> None:
+def test_unstarted_coroutines_of_crashed_process_cause_no_warning(
+    recwarn: pytest.WarningsRecorder,
+) -> None:
     async def work() -> None: ...
 
     async def supervise(given: Coroutine[None, None, None]) -> None:
@@ -140,7 +144,7 @@ def test_what_the_dead_had_not_begun_is_not_missed(recwarn: pytest.WarningsRecor
     assert not recwarn.list
 
 
-def test_peers_of_the_killed_hear_it_and_those_of_the_powerless_do_not() -> None:
+def test_peers_notice_a_kill_immediately_and_a_power_loss_late() -> None:
     ends = {}
     for power in (True, False):
         with simulation(1) as loop:
@@ -159,7 +163,7 @@ async def _outlive(loop: SimLoop, server: Machine, power: bool) -> Peer:
     return client
 
 
-def test_a_restarted_machine_resets_connections_of_its_former_life() -> None:
+def test_restarted_machine_resets_its_old_connections() -> None:
     with simulation() as loop:
         server = loop.machine("server")
 
@@ -176,7 +180,7 @@ def test_a_restarted_machine_resets_connections_of_its_former_life() -> None:
         assert client.lost_at_s < 1
 
 
-def test_a_paused_process_stands_still_while_its_kernel_receives() -> None:
+def test_kernel_buffers_data_for_a_paused_process() -> None:
     with simulation() as loop:
         server = loop.machine("server")
 
@@ -193,7 +197,7 @@ def test_a_paused_process_stands_still_while_its_kernel_receives() -> None:
         assert loop.run_until_complete(run()) == (b"", b"x" * 1000)
 
 
-def test_a_blocking_disk_stops_its_process_and_no_other() -> None:
+def test_blocking_disk_call_suspends_only_its_process() -> None:
     async def work(disk: SimDisk) -> float:
         loop = asyncio.get_running_loop()
         start = loop.time()
@@ -214,7 +218,7 @@ def test_a_blocking_disk_stops_its_process_and_no_other() -> None:
         assert loop.run_until_complete(slow) == pytest.approx(6, abs=0.01)
 
 
-def test_clocks_may_run_apart_and_no_timer_is_early() -> None:
+def test_timers_are_never_early_on_a_skewed_clock() -> None:
     async def measure() -> tuple[float, float]:
         loop = asyncio.get_running_loop()
         start = loop.time()
@@ -231,7 +235,7 @@ def test_clocks_may_run_apart_and_no_timer_is_early() -> None:
 
 
 @pytest.mark.parametrize("both", [True, False])
-def test_a_cut_link_holds_what_is_under_way(both: bool) -> None:
+def test_cut_link_holds_back_data_until_healed(both: bool) -> None:
     with simulation() as loop:
 
         async def run() -> tuple[bytes, bytes]:
@@ -249,7 +253,7 @@ def test_a_cut_link_holds_what_is_under_way(both: bool) -> None:
         assert loop.run_until_complete(run()) == (b"", b"there")
 
 
-def test_a_cut_may_lose_connections() -> None:
+def test_cut_can_reset_connections() -> None:
     with simulation() as loop:
 
         async def run() -> None:
@@ -260,7 +264,7 @@ def test_a_cut_may_lose_connections() -> None:
         loop.run_until_complete(run())
 
 
-def test_bandwidth_takes_its_time() -> None:
+def test_bandwidth_limits_the_transfer_rate() -> None:
     with simulation() as loop:
         loop.network.link("client", "server").bandwidth = 1e6
 
@@ -288,7 +292,7 @@ def test_a_buffer_changed_after_write_is_noticed() -> None:
         assert isinstance(loop.errors[0]["exception"], SimulationError)
 
 
-def test_machines_connect_only_to_those_that_listen_and_live() -> None:
+def test_connect_is_refused_without_listener_and_times_out_without_power() -> None:
     with simulation() as loop:
 
         async def call() -> None:
@@ -308,7 +312,7 @@ def test_machines_connect_only_to_those_that_listen_and_live() -> None:
         loop.run_until_complete(run())
 
 
-def test_seeds_choose_the_order_between_machines_and_never_within_one() -> None:
+def test_seed_reorders_callbacks_between_machines_but_not_within_one() -> None:
     def order(seed: int) -> list[str]:
         seen: list[str] = []
 

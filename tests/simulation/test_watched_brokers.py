@@ -1,4 +1,4 @@
-"""What the controllers' watch over the brokers makes of time: when it looks, and how often."""
+"""The timing and frequency of the controller's liveness probes of brokers."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ async def _serve() -> None:
     await server.serve_forever()
 
 
-def test_who_is_reached_again_had_not_gone() -> None:
-    """Or it would be fenced once more by whoever is elected next, and never be watched again."""
+def test_restarted_broker_is_no_longer_considered_dead() -> None:
+    """Otherwise the next controller would fence the broker again and never probe it again."""
 
     async def watch() -> None:
         scope = Scope("watching", lambda _, error: None)
@@ -31,7 +31,7 @@ def test_who_is_reached_again_had_not_gone() -> None:
                 assert await watched.news.get() == (1, 7)
             assert watched.liveness.dead_brokers == {1: 7}
             await asyncio.sleep(100)
-            watched.publish()  # it has said that it lives, and is unfenced
+            watched.publish()  # The broker has sent a heartbeat and is unfenced.
         assert watched.news.empty()
         await scope.close()
 
@@ -40,8 +40,8 @@ def test_who_is_reached_again_had_not_gone() -> None:
         loop.run_until_complete(loop.machine("controller").start(watch))
 
 
-def test_who_ends_as_soon_as_it_is_unfenced_is_gone_too() -> None:
-    """It registers, takes its time, is unfenced, and is killed forty milliseconds later."""
+def test_broker_killed_right_after_unfencing_is_detected() -> None:
+    """The broker registers, is unfenced after a varying delay, and is killed 40 ms later."""
 
     async def watch() -> None:
         scope = Scope("watching", lambda _, error: None)
@@ -64,7 +64,7 @@ def test_who_ends_as_soon_as_it_is_unfenced_is_gone_too() -> None:
         loop.run_until_complete(loop.machine("controller").start(watch))
 
 
-def test_who_closes_every_connection_is_not_asked_all_the_time() -> None:
+def test_broker_that_closes_every_connection_is_probed_at_a_limited_rate() -> None:
     contacts = 0
 
     def close(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

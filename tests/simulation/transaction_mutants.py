@@ -1,4 +1,4 @@
-"""Planted bugs of transactions and KIP-848 groups, each with the guarantees that may catch it."""
+"""Planted bugs of transactions and KIP-848 groups, each with the guarantees that it may violate."""
 
 from collections.abc import Callable
 from functools import partial
@@ -48,12 +48,15 @@ from minikafka.sim.transactions.transaction_checker import (
 
 
 def replace(owner: object, name: str, result: object = None) -> Plant:
-    """A function does nothing but return `result`."""
+    """Return a patch that makes a function do nothing except return `result`."""
     return lambda patch: patch.setattr(owner, name, lambda *_, **__: result)
 
 
 def wrap(owner: object, name: str) -> Callable[[Callable[..., Any]], Plant]:
-    """The decorated function takes the place of another, which is its first argument."""
+    """Return a decorator that turns a wrapper function into a patch for `owner.name`.
+
+    The wrapper receives the original function as its first argument.
+    """
 
     def plant(wrapper: Callable[..., Any], patch: pytest.MonkeyPatch) -> None:
         original = getattr(owner, name)

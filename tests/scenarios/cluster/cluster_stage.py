@@ -1,24 +1,24 @@
-"""The stage of the transcripts in this folder: a simulated cluster of whole brokers.
+"""Runs the commands of the transcripts in this directory on a simulated cluster.
 
-    > brokers N                                 N nodes, brokers and controllers in one, started
-    > topic NAME 0=1,2,3 … [KEY=VALUE …]        a topic with these replicas (preferred leader first)
-    > send NAME-0 VALUE [acks=1] [via=ID]       a producer sends, by default with acks=all; `via` is
-                                                the node from which it hears of the cluster
-    > read NAME-0 [via=ID]                      what a new consumer gets
-    > kill IDS, power IDS, stop IDS, start IDS  processes; `controller` is whoever leads the quorum
+    > brokers N                                 start N combined nodes (or a layout such as 3+3)
+    > topic NAME 0=1,2,3 … [KEY=VALUE …]        create a topic; the first replica is preferred
+    > send NAME-0 VALUE [acks=1] [via=ID]       produce a record, by default with acks=all;
+                                                `via` is the bootstrap broker
+    > read NAME-0 [via=ID]                      read the partition with a new consumer
+    > kill IDS, power IDS, stop IDS, start IDS  `controller` as an id means the quorum leader
     > pause ID, resume ID
-    > split IDS                                 these nodes on one side, the others on the other
-    > cut A B                                   these two do not hear each other
-    > heal
+    > split IDS                                 separate these nodes from all other nodes
+    > cut A B                                   cut the link between two nodes
+    > heal                                      restore all links
     > reassign NAME-0 1,2,4
     > wait SECONDS
-    > logs NAME-0                               what lies on each disk
-    > state                                     leader, epoch, ISR and ELR of every partition
-    > controller                                whether it is the same as when this was asked last
+    > logs NAME-0                               print the records on each broker's disk
+    > state                                     print each partition's leader, epoch, ISR and ELR
+    > controller                                print whether the controller has changed
 
-What the cluster has decided by the end of a command is told subject by subject, in their order; who
-of several controllers leads is left out, for nobody has to care. Words in brackets say how things
-stand.
+After each command, the transcript lists the events that happened during the command, grouped by
+broker or partition. Controller elections are left out, because the winner does not matter. The
+command's own result follows in square brackets.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _OPTIONS: Any = {
 
 
 def fault_free_parameters(topology: str) -> ClusterParameters:
-    """Good weather, Kafka's default settings but for what a reader need not wait for."""
+    """Return parameters without faults, with Kafka's default settings except for shorter timeouts."""
     parameters = random_parameters(Random("calm").random, topology, ())
     settings = {
         "broker.session.timeout.ms": "3000",
@@ -66,7 +66,7 @@ def fault_free_parameters(topology: str) -> ClusterParameters:
 
 
 class Stage:
-    """The cluster of one transcript."""
+    """The simulated cluster on which one transcript runs."""
 
     def __init__(self) -> None:
         self._open = ExitStack()
@@ -103,15 +103,14 @@ class Stage:
     # -- nodes ------------------------------------------------------------------------------------
 
     def _brokers(self, words: list[str]) -> list[str]:
-        # With this seed it is not node 1 that leads the quorum: losing both leaders takes longer.
+        # With this seed, node 1 does not lead the quorum. Failover takes longer if the partition
+        # leader and the quorum leader die together.
         loop = self._open.enter_context(simulation("e"))
         self._cluster = SimCluster(loop, fault_free_parameters(words[0]))
         for node in self._cluster.nodes.values():
             node.start()
         self._run(asyncio.sleep(3))
-        self._events_shown = len(
-            self._cluster.findings.timeline
-        )  # how a cluster begins is another story
+        self._events_shown = len(self._cluster.findings.timeline)  # Startup events are not shown.
         return []
 
     def _ids(self, words: list[str]) -> list[int]:
@@ -279,7 +278,7 @@ class Stage:
             else "[a new controller is active]"
         ]
 
-    # -- how things stand -------------------------------------------------------------------------
+    # -- inspection -------------------------------------------------------------------------------
 
     def _logs(self, words: list[str]) -> list[str]:
         lines = []
@@ -308,7 +307,7 @@ class Stage:
 
 
 def _bootstrap(cluster: SimCluster, words: Sequence[str] = ()) -> str:
-    """Those that are up: how long a client waits for others is not told here."""
+    """Return the addresses of the running brokers, so that no client waits for a dead broker."""
     named = [int(word.removeprefix("via=")) for word in words if word.startswith("via=")]
     up = [
         node
@@ -319,8 +318,7 @@ def _bootstrap(cluster: SimCluster, words: Sequence[str] = ()) -> str:
 
 
 def _subject(event: str) -> str:
-    """A partition, `broker N`, `node N` (a log that is cut goes with its partition) or what begins
-    the sentence."""
+    """Return the key for grouping an event: its partition, `broker N`, or its first word."""
     words = event.split()
     if words[0] == "node" and words[2] == "truncates":
         return f"{words[3]}:"

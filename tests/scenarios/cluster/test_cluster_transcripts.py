@@ -1,6 +1,7 @@
-"""Plays the transcripts beside it; `cluster_stage` says how they are written.
+"""Runs the transcripts in this directory. `cluster_stage` describes their format.
 
-`python tests/scenarios/cluster/test_cluster_transcripts.py NAME…` writes what happens today.
+To update transcripts with the current output, run `python
+tests/scenarios/cluster/test_cluster_transcripts.py NAME...`.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _spec.loader.exec_module(cluster_stage)
 
 @pytest.fixture(autouse=True)
 def quiet() -> Iterator[None]:
-    """Brokers that are killed have much to say."""
+    """Disable logging, because killing brokers causes many log messages."""
     logging.disable(logging.CRITICAL)
     yield
     logging.disable(logging.NOTSET)
@@ -41,7 +42,7 @@ def play(text: str) -> str:
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
-def test_the_transcript_is_what_happens(path: Path) -> None:
+def test_output_matches_transcript(path: Path) -> None:
     expected = path.read_text()
     assert play(expected) == expected
 

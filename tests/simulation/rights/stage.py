@@ -1,14 +1,19 @@
-"""Simulated nodes with an authorizer, an operator who is a super user, and users who log in."""
+"""Simulated nodes with an authorizer, a super user as operator, and users that authenticate with
+SASL.
+"""
 
 import asyncio
 from functools import wraps
 from inspect import Signature, signature
+
+from harness.waiting import eventually
 
 from minikafka.channel.connector import open_channel
 from minikafka.channel.sasl_login import log_in
 from minikafka.channel.sasl_mechanisms import plain
 from minikafka.protocol.acls import CLUSTER_NAME, PatternType, PermissionType, ResourceType
 from minikafka.protocol.apis import response_class
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
@@ -91,13 +96,15 @@ class Stage:
         nodes = [self.nodes[name] for name in machines or self.nodes]
         for node in nodes:
             node.start()
-        async with asyncio.timeout(_TIMEOUT_S):
-            while not all(node.is_serving for node in nodes):
-                assert not any(node.failure for node in nodes)
-                await asyncio.sleep(0.05)
+
+        def are_serving():
+            assert not any(node.failure for node in nodes)
+            return all(node.is_serving for node in nodes)
+
+        await eventually(are_serving, timeout_s=_TIMEOUT_S, interval_s=0.05)
 
     async def connect(self, user=None, host="b1", port=None):
-        """Without a user: as the operator."""
+        """Connect as `user`, or as the operator if `user` is None."""
         port = port or (SASL_PORT if user else PORT)
         channel = await open_channel(host, port, client_id="test", timeout_s=_TIMEOUT_S)
         if user:
@@ -105,7 +112,7 @@ class Stage:
         return Client(channel)
 
     async def operate(self, request, version=None):
-        """Returns when all nodes have applied it."""
+        """Send a request as the operator, and give all nodes time to apply its changes."""
         operator = await self.connect()
         response = await operator.ask(request, version)
         operator.channel.close()
@@ -114,7 +121,7 @@ class Stage:
 
     async def grant(self, *acls):
         response = await self.operate(CreateAclsRequest(creations=list(acls)))
-        assert [result.error_code for result in response.results] == [0] * len(acls)
+        assert [result.error_code for result in response.results] == [ErrorCode.NONE] * len(acls)
 
     async def revoke(self, *acls):
         filters = [
@@ -137,7 +144,10 @@ class Stage:
 
 
 def simulated(topology=None, settings=None, *, started=True):
-    """Runs `async def test(stage, …)` in virtual time: on one node, or on a cluster."""
+    """Return a decorator that runs `async def test(stage, ...)` in virtual time.
+
+    The test gets a single node, or a cluster if `topology` is given.
+    """
     settings = SETTINGS | (settings or {})
 
     def decorate(test):

@@ -1,4 +1,6 @@
-"""What is remembered between requests (sessions, encoded topics, patterns) follows the rights."""
+"""State that brokers cache between requests (fetch sessions, encoded topics, regexes) follows ACL
+changes.
+"""
 
 import asyncio
 import logging
@@ -9,6 +11,7 @@ from harness.any_message import error_codes
 from simulation.rights.stage import acl, creating, producing, simulated
 
 from minikafka.channel.errors import ChannelError
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import alter_client_quotas as quotas
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -30,7 +33,7 @@ from minikafka.server.security.authorizer.rights import Right
 
 
 async def fetch(client, *topics, session=0, epoch=0, **fields):
-    """The answer, and (error code, whether there are records) by topic."""
+    """Return the response, and a map from each topic to (error code, whether it has records)."""
     partitions = [FetchPartition(partition_max_bytes=1000)]
     wanted = [FetchTopic(topic=name, partitions=partitions) for name in topics]
     request = FetchRequest(session_id=session, session_epoch=epoch, topics=wanted, **fields)
@@ -45,52 +48,66 @@ async def produced(client, *topics):
 
 
 @simulated()
-async def test_a_right_counts_from_the_next_request_of_a_fetch_session(stage):
+async def test_acl_change_applies_to_next_request_of_fetch_session(stage):
     await stage.operate(creating("quiet", "other"))
     await stage.grant(own := acl("alice", Right.READ_TOPIC, "quiet"))
     alice = await stage.connect("alice")
     answer, found = await fetch(alice, "quiet", "other")
-    assert found == {"quiet": (0, False), "other": (29, False)}
+    assert found == {
+        "quiet": (ErrorCode.NONE, False),
+        "other": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False),
+    }
     session = answer.session_id
-    assert (await fetch(alice, session=session, epoch=1))[1] == {"other": (29, False)}
+    assert (await fetch(alice, session=session, epoch=1))[1] == {
+        "other": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False)
+    }
     await stage.revoke(own)
     await stage.grant(acl("alice", Right.READ_TOPIC, "other"))
     found = (await fetch(alice, session=session, epoch=2))[1]
-    assert found == {"quiet": (29, False), "other": (0, False)}
+    assert found == {
+        "quiet": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False),
+        "other": (ErrorCode.NONE, False),
+    }
     await stage.operate(producing("quiet", "other"), 12)
     found = (await fetch(alice, session=session, epoch=3))[1]
-    assert found == {"quiet": (29, False), "other": (0, True)}
+    assert found == {
+        "quiet": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False),
+        "other": (ErrorCode.NONE, True),
+    }
 
 
 @simulated()
-async def test_a_denied_topic_does_not_end_the_wait_for_another(stage):
+async def test_denied_topic_does_not_complete_a_waiting_fetch(stage):
     await stage.operate(creating("own", "other"))
     await stage.grant(acl("alice", Right.READ_TOPIC, "own"))
     alice = await stage.connect("alice")
     waiting = asyncio.ensure_future(fetch(alice, "own", "other", min_bytes=1, max_wait_ms=9000))
     await asyncio.sleep(1)
     await stage.operate(producing("own", "other"), 12)
-    assert (await waiting)[1] == {"own": (0, True), "other": (29, False)}
+    assert (await waiting)[1] == {
+        "own": (ErrorCode.NONE, True),
+        "other": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False),
+    }
 
 
 @simulated()
-async def test_a_fetch_session_is_its_owners_alone(stage):
+async def test_only_its_owner_can_use_a_fetch_session(stage):
     await stage.operate(creating("wages"))
     await stage.grant(acl("alice", Right.READ_TOPIC, "wages"))
     alice, bob = await stage.connect("alice"), await stage.connect("bob")
     session = (await fetch(alice, "wages"))[0].session_id
     await stage.operate(producing("wages"), 12)
     answer, found = await fetch(bob, session=session, epoch=1)
-    assert (answer.error_code, found) == (70, {})
-    await fetch(bob, session=session, epoch=-1)  # would close it
+    assert (answer.error_code, found) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, {})
+    await fetch(bob, session=session, epoch=-1)  # This would close the owner's session.
     answer, found = await fetch(alice, session=session, epoch=1, replica_id=2)
-    assert (answer.error_code, found) == (70, {})
-    assert (await fetch(alice, session=session, epoch=1))[1] == {"wages": (0, True)}
+    assert (answer.error_code, found) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, {})
+    assert (await fetch(alice, session=session, epoch=1))[1] == {"wages": (ErrorCode.NONE, True)}
 
 
 @pytest.mark.parametrize("version", [8, 13])
 @simulated()
-async def test_each_principal_gets_metadata_of_its_own(stage, version):
+async def test_metadata_response_is_filtered_per_principal(stage, version):
     await stage.operate(creating("orders", "wages"))
     await stage.grant(acl("alice", Right.READ_TOPIC, "*"), acl("bob", Right.WRITE_TOPIC, "orders"))
     request = MetadataRequest(topics=None, include_topic_authorized_operations=True)
@@ -104,24 +121,27 @@ async def test_each_principal_gets_metadata_of_its_own(stage, version):
 
 
 @simulated()
-async def test_nothing_is_told_of_what_one_may_not_see(stage):
+async def test_responses_do_not_reveal_unauthorized_topics(stage):
     await stage.operate(creating("wages"))
     topic_id, bob = stage.image().topics["wages"].topic_id, await stage.connect("bob")
     names = [MetadataRequestTopic(name=name) for name in ("wages", "never")]
     there, absent = (await bob.ask(MetadataRequest(topics=names))).topics
     absent.name = "wages"
-    assert (there, there.error_code) == (absent, 29)
-    assert await produced(bob, "wages", "never") == {"wages": 29, "never": 29}
+    assert (there, there.error_code) == (absent, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    assert await produced(bob, "wages", "never") == {
+        "wages": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+        "never": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    }
     by_id = MetadataRequest(topics=[MetadataRequestTopic(name=None, topic_id=topic_id)])
     deletion = DeleteTopicsRequest(topics=[DeleteTopicState(topic_id=topic_id)], timeout_ms=1000)
-    for (told,) in ((await bob.ask(by_id)).topics, (await bob.ask(deletion)).responses):
-        assert (told.error_code, told.name) == (29, None)
+    for (result,) in ((await bob.ask(by_id)).topics, (await bob.ask(deletion)).responses):
+        assert (result.error_code, result.name) == (ErrorCode.TOPIC_AUTHORIZATION_FAILED, None)
     assert (await bob.ask(DescribeLogDirsRequest(topics=None), 1)).results == []
     assert list(stage.image().topics) == ["wages"]
 
 
 @simulated()
-async def test_offsets_are_taken_and_told_by_topic(stage):
+async def test_offset_commit_and_fetch_are_authorized_per_topic(stage):
     await stage.operate(creating("orders", "wages"))
     await stage.operate(FindCoordinatorRequest(coordinator_keys=["g"]))
     await stage.grant(acl("bob", Right.READ_GROUP, "g"), acl("bob", Right.READ_TOPIC, "orders"))
@@ -139,7 +159,10 @@ async def test_offsets_are_taken_and_told_by_topic(stage):
         return {topic.name: topic.partitions[0].committed_offset for topic in answer.topics}
 
     operator = await stage.connect()
-    assert (await commit(operator, 1), await commit(bob, 2)) == (set(), {29})
+    assert (await commit(operator, 1), await commit(bob, 2)) == (
+        set(),
+        {ErrorCode.TOPIC_AUTHORIZATION_FAILED},
+    )
     assert await committed(operator) == {"orders": 2, "wages": 1}
     assert await committed(bob) == {"orders": 2}
 
@@ -164,13 +187,16 @@ async def test_a_denied_partition_does_not_join_a_transaction(stage):
         transactional=True,
     )
     answer = await bob.ask(request, 12)
-    assert [each.partition_responses[0].error_code for each in answer.responses] == [0, 29]
+    assert [each.partition_responses[0].error_code for each in answer.responses] == [
+        ErrorCode.NONE,
+        ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ]
     described = await stage.operate(DescribeTransactionsRequest(transactional_ids=["job"]))
     assert [each.topic for each in described.transaction_states[0].topics] == ["orders"]
 
 
 @simulated()
-async def test_a_refusal_is_logged_once_and_ends_a_connection_without_acks(stage, caplog):
+async def test_denial_is_logged_once_and_closes_connection_with_acks_0(stage, caplog):
     caplog.set_level(logging.INFO, "minikafka.authorizer")
     bob = await stage.connect("bob")
     for _ in range(3):
@@ -183,7 +209,7 @@ async def test_a_refusal_is_logged_once_and_ends_a_connection_without_acks(stage
 
 
 @simulated()
-async def test_a_pattern_stands_for_the_topics_that_its_member_may_describe(stage):
+async def test_regex_subscription_matches_only_describable_topics(stage):
     await stage.operate(creating("shop.mine", "shop.later", "shop.secret"))
     await stage.operate(FindCoordinatorRequest(coordinator_keys=["g"]))
     mine = acl("bob", Right.READ_TOPIC, "shop.mine")
@@ -212,18 +238,18 @@ async def test_a_pattern_stands_for_the_topics_that_its_member_may_describe(stag
 
 
 @simulated(settings={"allow.everyone.if.no.acl.found": "true"})
-async def test_what_has_no_acl_may_be_open_to_everybody(stage):
+async def test_allow_everyone_if_no_acl_found(stage):
     await stage.operate(creating("orders", "wages"))
     await stage.grant(acl("alice", Right.READ_TOPIC, "wages"))
     assert await produced(await stage.connect("bob"), "orders", "wages") == {
-        "orders": 0,
-        "wages": 29,
+        "orders": ErrorCode.NONE,
+        "wages": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
 
 
 @simulated()
-async def test_only_who_may_act_as_a_broker_is_exempt_from_quotas(stage, monkeypatch):
-    monkeypatch.setattr(WallClock, "now_ns", count(step=10**6).__next__)  # work takes time
+async def test_replica_fetch_is_exempt_from_quotas_only_with_cluster_action(stage, monkeypatch):
+    monkeypatch.setattr(WallClock, "now_ns", count(step=10**6).__next__)  # makes requests take time
     await stage.operate(creating("orders"))
     await stage.grant(acl("alice", Right.WRITE_TOPIC, "orders"), acl("bob", Right.CLUSTER_ACTION))
     entry = quotas.AlterClientQuotasRequestEntryData(

@@ -1,4 +1,6 @@
-"""Rights across nodes: forwarded requests, the nodes' own, starts, and seeds with faults."""
+"""Authorization in a cluster: forwarded requests, inter-node requests, startup, and seeds with
+faults.
+"""
 
 import asyncio
 import logging
@@ -8,6 +10,7 @@ from harness.any_message import error_codes
 from simulation.mutant import Mutant
 from simulation.rights.stage import acl, creating, producing, simulated
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -21,20 +24,27 @@ NO_SUPER_USERS = {"super.users": ""}
 
 
 @simulated("1+3")
-async def test_the_controller_judges_the_client_and_not_its_broker(stage):
+async def test_forwarded_request_is_authorized_as_the_client(stage):
     await stage.grant(acl("alice", Right.CREATE_TOPIC, "alice-", prefix=True))
     alice = await stage.connect("alice", "b2")
     answer = await alice.ask(creating("alice-1", "other"))
-    assert {each.name: each.error_code for each in answer.topics} == {"alice-1": 0, "other": 29}
+    assert {each.name: each.error_code for each in answer.topics} == {
+        "alice-1": ErrorCode.NONE,
+        "other": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    }
     promotion = CreateAclsRequest(creations=[acl("alice", Right.ALTER_CLUSTER)])
     (refused,) = (await alice.ask(promotion)).results
-    assert (refused.error_code, refused.error_message) == (31, "This takes ALTER on the cluster.")
+    assert (refused.error_code, refused.error_message) == (
+        ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+        "This takes ALTER on the cluster.",
+    )
     assert (list(stage.image("c1").topics), len(stage.image("c1").acls)) == (["alice-1"], 1)
 
 
 @simulated("1+3", started=False)
-async def test_a_topic_comes_by_itself_with_the_rights_of_its_client(stage):
-    stage.nodes["b2"]._settings.super_users += ";User:alice"  # so only the controller can refuse
+async def test_topic_auto_creation_uses_the_clients_permissions(stage):
+    # Now only the controller can deny her request.
+    stage.nodes["b2"]._settings.super_users += ";User:alice"
     await stage.start()
     await stage.grant(creation := acl("alice", Right.CREATE_TOPIC, "*"))
     alice = await stage.connect("alice", "b2")
@@ -44,13 +54,13 @@ async def test_a_topic_comes_by_itself_with_the_rights_of_its_client(stage):
         await asyncio.sleep(1)
         return answer.topics[0].error_code, name in stage.image("c1").topics
 
-    assert await ask_for("first") == (3, True)
+    assert await ask_for("first") == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, True)
     await stage.revoke(creation)
-    assert await ask_for("second") == (3, False)
+    assert await ask_for("second") == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, False)
 
 
 @simulated("1+3", {"metadata.log.max.record.bytes.between.snapshots": "300"})
-async def test_a_broker_that_was_down_serves_nobody_by_the_acls_of_before(stage):
+async def test_restarted_broker_does_not_use_stale_acls(stage):
     await stage.operate(creating("wages"))
     await stage.grant(own := acl("alice", Right.WRITE_TOPIC, "wages"))
     stage.nodes["b2"].crash(power=False)
@@ -59,21 +69,24 @@ async def test_a_broker_that_was_down_serves_nobody_by_the_acls_of_before(stage)
     await stage.start("b2")
     for user, is_denied in (("alice", True), ("bob", False)):
         answer = await (await stage.connect(user, "b2")).ask(producing("wages"), 12)
-        assert (29 in error_codes(answer)) == is_denied
+        assert (ErrorCode.TOPIC_AUTHORIZATION_FAILED in error_codes(answer)) == is_denied
 
 
 @simulated("3+3", NO_SUPER_USERS | {"allow.everyone.if.no.acl.found": "true"}, started=False)
-async def test_a_controller_without_its_acls_serves_super_users_alone(stage, caplog):
+async def test_controller_serves_only_super_users_until_acls_are_loaded(stage, caplog):
     caplog.set_level(logging.INFO, "minikafka.authorizer")
     await stage.start("c1")
     client = await stage.connect(host="c1", port=CONTROLLER_PORT)
     answer = await client.ask(DescribeClusterRequest(endpoint_type=2))
-    assert (answer.error_code, answer.error_message) == (41, "The ACLs are not loaded yet.")
+    assert (answer.error_code, answer.error_message) == (
+        ErrorCode.NOT_CONTROLLER,
+        "The ACLs are not loaded yet.",
+    )
     assert "must be in super.users" in caplog.text
 
 
 @simulated("1+3", NO_SUPER_USERS, started=False)
-async def test_a_node_that_its_controller_refuses_does_not_start(stage):
+async def test_broker_fails_to_start_if_controller_denies_it(stage):
     await stage.start("c1")
     stage.nodes["b1"].start()
     async with asyncio.timeout(5):
@@ -88,7 +101,7 @@ async def test_a_node_that_its_controller_refuses_does_not_start(stage):
         ({"super.users": "User:a;admin"}, "as in User:admin"),
     ],
 )
-def test_what_cannot_be_followed_ends_the_start(settings, named):
+def test_invalid_authorizer_settings_fail_at_startup(settings, named):
     @simulated(settings=settings, started=False)
     async def start(stage):
         node = stage.nodes["b1"]
@@ -101,14 +114,14 @@ def test_what_cannot_be_followed_ends_the_start(settings, named):
 
 
 @pytest.mark.usefixtures("quiet")
-def test_nothing_is_done_without_the_right_whatever_fails():
+def test_smoke_seeds_violate_no_authorization_guarantee():
     outcomes = [run_rights(seed) for seed in range(3)]
     assert [outcome.violations for outcome in outcomes] == [[]] * 3
     assert set(BRANCHES) <= {branch for outcome in outcomes for branch in outcome.reached}
 
 
 @pytest.mark.usefixtures("quiet")
-def test_the_simulation_finds_a_session_that_keeps_its_rights():
+def test_simulation_finds_fetch_session_with_stale_permissions():
     def plant(patch):
         patch.setattr(FetchedPartitions, "resolve_again", lambda self: None)
 

@@ -1,7 +1,9 @@
-"""Every served API states its rights, docs/security.md lists them, and each one is enforced.
+"""Every API declares its required permissions, docs/security.md lists them, and the broker enforces
+each.
 
-A new API is covered by itself: it is asked about resources named `r` by a user who may do
-everything but one of the stated things. `CASES` has those for which that is not enough.
+A new API is covered automatically. The test sends its request for resources named `r`, as a user
+who has every permission except one of the declared ones. `CASES` has the APIs that need more
+specific requests.
 """
 
 import asyncio
@@ -15,6 +17,7 @@ from harness.any_message import error_codes, request_of
 from simulation.rights.stage import CONTROLLER_SASL_PORT, acl, creating, simulated
 
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import streams_group_heartbeat as streams
 from minikafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -35,7 +38,8 @@ from minikafka.server.security.authorizer.rights import Right
 from minikafka.server.settings.presets import ALONE
 
 OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
-OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}  # they go by owner
+# These two check the token's owner instead of ACLs.
+OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}
 DENIALS = {right.denial for right in Right}
 APIS = {
     **{(key, False): Api(key, ADVERTISED_BROKER[key], module) for key, module in SERVED.items()},
@@ -44,14 +48,16 @@ APIS = {
         for key, module in SERVED_BY_CONTROLLER.items()
     },
 }
-"""By key, and whether it is the controllers' listener."""
+"""The served APIs, keyed by (API key, whether the controller listener serves it)."""
 
 
 class Case(NamedTuple):
-    """Who lacks all of `rights` is refused, and one of them is enough.
+    """A request that is denied if the user lacks all of `rights`, and allowed if the user has any
+    one.
 
-    `fields` are set wherever the request has them. Refused means `code`, by default that of the
-    first right, or that the answer no longer `shows` something.
+    `fields` are set wherever the request has a field of that name. A denial is recognized by the
+    error `code`, which defaults to that of the first permission, or by `shows(response)` being
+    false.
     """
 
     rights: tuple[Right, ...]
@@ -103,7 +109,7 @@ _JOINS_STREAMS = {
         subtopologies=[
             streams.Subtopology(
                 source_topics=["r"],
-                # It is never created, so it is asked for again and again.
+                # This topic can never be created, so every heartbeat tries again.
                 state_changelog_topics=[streams.TopicInfo(name="log", replication_factor=9)],
             )
         ]
@@ -132,7 +138,12 @@ CASES = {
     ApiKey.FETCH: [
         case(Right.READ_TOPIC),
         case(Right.READ_TOPIC, version=4),
-        case(Right.CLUSTER_ACTION, version=12, replica_id=2, code=29),
+        case(
+            Right.CLUSTER_ACTION,
+            version=12,
+            replica_id=2,
+            code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+        ),
     ],
     ApiKey.METADATA: [
         case(Right.DESCRIBE_TOPIC),
@@ -262,8 +273,9 @@ def name_everything(struct, version, topic_id, fields):
 
 
 async def create_resources(stage):
-    """A topic, a group that reads it and a transaction that writes to it, each named `r`; a
-    delegation token of another user.
+    """Create a topic, a group that reads it and a transaction that writes to it, all named `r`.
+
+    Also create a delegation token that belongs to another user.
     """
     await stage.operate(creating("r"))
     for key_type in (0, 1):
@@ -291,7 +303,7 @@ async def create_resources(stage):
 
 
 async def create_other_groups(stage):
-    """The groups `share` and `streams`, which read `r`, and the empty share group `idle`."""
+    """Create the groups `share` and `streams`, which read `r`, and the empty share group `idle`."""
     assert not (await stage.operate(AlterShareGroupOffsetsRequest(group_id="idle"))).error_code
     joining = streams.StreamsGroupHeartbeatRequest(member_id="m", **_JOINS_STREAMS)
     assert not (await stage.operate(joining)).error_code
@@ -299,7 +311,8 @@ async def create_other_groups(stage):
         group_id="share", member_id="m", subscribed_topic_names=["r"]
     )
     await stage.operate(worker)
-    await asyncio.sleep(5)  # virtual: the state of its partition is made
+    # The share partition's state is initialized during these virtual seconds.
+    await asyncio.sleep(5)
     assert (await stage.operate(worker)).assignment.topic_partitions
 
 
@@ -309,7 +322,7 @@ async def create_other_groups(stage):
     ids=lambda value: value.name if isinstance(value, ApiKey) else ("broker", "controller")[value],
 )
 @simulated(settings={"delegation.token.secret.key": "key", **ALONE})
-async def test_each_stated_right_is_enforced(stage, key, at_controller):
+async def test_each_declared_permission_is_enforced(stage, key, at_controller):
     await create_resources(stage)
     if key in _OF_OTHER_GROUPS:
         await create_other_groups(stage)
@@ -321,7 +334,7 @@ async def test_each_stated_right_is_enforced(stage, key, at_controller):
         version = each.version or APIS[key, at_controller].max_version
         request = request_of(key, version)
         name_everything(request, version, topic_id, each.fields)
-        if key is ApiKey.SHARE_ACKNOWLEDGE:  # which needs a session
+        if key is ApiKey.SHARE_ACKNOWLEDGE:  # ShareAcknowledge needs a share session.
             await alice.ask(ShareFetchRequest(group_id="r", member_id="r"), version)
         await stage.grant(*denials)
         answer = await alice.ask(request, version)
@@ -333,20 +346,20 @@ async def test_each_stated_right_is_enforced(stage, key, at_controller):
         return bool(found)
 
     cases = cases_of(key, at_controller)
-    assert cases, "only what is in OPEN_TO_ALL may be served without a right"
+    assert cases, "only the APIs in OPEN_TO_ALL may require no permission"
     for each in cases:
         assert await is_refused(each, each.rights), each
-    for each in cases:  # These take effect, so they come last.
+    for each in cases:  # Allowed requests change the cluster, so they come last.
         for right in each.rights:
             assert not await is_refused(each, set(each.rights) - {right}), (each, right)
 
 
-def test_a_handler_cannot_be_declared_without_its_rights():
+def test_handler_must_declare_its_permissions():
     with pytest.raises(AssertionError, match="must state the rights"):
         handles(ApiKey.PRODUCE)
 
 
-def test_the_manual_lists_the_rights_of_every_api():
+def test_docs_list_the_permissions_of_every_api():
     text = (Path(__file__).parents[3] / "docs/security.md").read_text()
     table = text.partition("| right | APIs |\n")[2].partition("\n\n")[0]
     listed = {

@@ -1,4 +1,4 @@
-"""Nodes log in to each other, and again before their sessions end."""
+"""Nodes authenticate to each other, and reauthenticate before their sessions expire."""
 
 import asyncio
 import logging
@@ -75,7 +75,7 @@ def in_sync(node):
 @pytest.mark.parametrize(
     ("to_brokers", "to_controllers"), [(SHA_512, "PLAIN"), ("OAUTHBEARER", "OAUTHBEARER")]
 )
-def test_a_cluster_works_through_many_sessions(to_brokers, to_controllers, caplog):
+def test_cluster_keeps_working_across_reauthentications(to_brokers, to_controllers, caplog):
     async def check(nodes):
         alice = await logged_in("alice", nodes[0].machine.name, PORT)
         await set_password(alice, "node", "node-secret", SHA_512)
@@ -95,7 +95,7 @@ def test_a_cluster_works_through_many_sessions(to_brokers, to_controllers, caplo
     assert "authentication failed" not in caplog.text
 
 
-def test_a_broker_with_a_wrong_password_replicates_nothing_and_says_why(caplog):
+def test_wrong_inter_broker_password_stops_replication_and_is_logged(caplog):
     async def check(nodes):
         await create_topic(nodes[0])
         await asyncio.sleep(8)

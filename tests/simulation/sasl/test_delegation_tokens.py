@@ -1,4 +1,6 @@
-"""Who may make, see, renew and end a delegation token, and what logs in with it."""
+"""Permissions to create, describe, renew and expire delegation tokens, and authentication with a
+token.
+"""
 
 import asyncio
 import hmac
@@ -8,6 +10,7 @@ import pytest
 from harness.logins import SHA_256, SHA_512, Client, logged_in, until_serving, with_broker
 
 from minikafka.channel.sasl_mechanisms import Scram
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.create_delegation_token import (
     CreatableRenewers,
@@ -61,7 +64,7 @@ async def describe(client, *owners):
 
 
 async def holder(token, mechanism=SHA_256, *, as_token=True):
-    """A connection after its login with the token, served or not."""
+    """Return a connection that has tried to authenticate with the token, successfully or not."""
     client, scram = await Client.connect(), Scram(mechanism, token.token_id, password_of(token))
     await client.exchange(mechanism, scram.exchange("nonce", is_token=as_token))
     return client
@@ -71,7 +74,7 @@ def password_of(token):
     return b64encode(token.hmac).decode()
 
 
-def test_a_token_logs_in_as_its_owner_until_it_ends():
+def test_token_authenticates_as_its_owner_until_it_expires():
     async def check(node):
         alice, bob = await logged_in("alice"), await logged_in("bob")
         token = await create(alice)
@@ -93,36 +96,50 @@ def test_a_token_logs_in_as_its_owner_until_it_ends():
         await asyncio.sleep(31)
         alice = await logged_in("alice")
         assert not await (await holder(token)).is_served()
-        assert [(await each(alice, token, 1)).error_code for each in (renew, expire)] == [66, 66]
+        assert [(await each(alice, token, 1)).error_code for each in (renew, expire)] == [
+            ErrorCode.DELEGATION_TOKEN_EXPIRED,
+            ErrorCode.DELEGATION_TOKEN_EXPIRED,
+        ]
         await asyncio.sleep(130)
         assert (await describe(alice)).tokens == []
 
     with_broker(TOKENS, check)
 
 
-def test_only_owner_and_renewers_change_a_token_and_only_with_a_login_of_their_own():
+def test_only_owner_and_renewers_with_own_credentials_can_change_a_token():
     async def check(node):
         alice, bob, carol = [await logged_in(name) for name in ("alice", "bob", "carol")]
         token = await create(alice, lifetime_ms=30_000)
         assert token.max_timestamp_ms - token.issue_timestamp_ms == 30_000
         for client in (await holder(token), await Client.connect(PORT)):
             calls = create(client), renew(client, token), expire(client, token), describe(client)
-            assert [(await call).error_code for call in calls] == [64] * 4
-        assert [(await each(carol, token)).error_code for each in (renew, expire)] == [63, 63]
-        assert (await create(alice, renewer="Group:all")).error_code == 67
-        assert (await create(alice, owner="Group:all")).error_code == 67
-        assert (await create(alice, renewer="User:" + "x" * 32_767)).error_code == 42
+            assert [(await call).error_code for call in calls] == [
+                ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
+            ] * 4
+        assert [(await each(carol, token)).error_code for each in (renew, expire)] == [
+            ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH,
+            ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH,
+        ]
+        assert (
+            await create(alice, renewer="Group:all")
+        ).error_code == ErrorCode.INVALID_PRINCIPAL_TYPE
+        assert (
+            await create(alice, owner="Group:all")
+        ).error_code == ErrorCode.INVALID_PRINCIPAL_TYPE
+        assert (
+            await create(alice, renewer="User:" + "x" * 32_767)
+        ).error_code == ErrorCode.INVALID_REQUEST
         latest = await expire(bob, token, 2**63 - 1)
         assert latest.expiry_timestamp_ms == token.max_timestamp_ms
-        assert (await expire(alice, token)).error_code == 0
+        assert (await expire(alice, token)).error_code == ErrorCode.NONE
         assert not await (await holder(token)).is_served()
-        assert (await renew(bob, token)).error_code == 62
+        assert (await renew(bob, token)).error_code == ErrorCode.DELEGATION_TOKEN_NOT_FOUND
 
     with_broker(TOKENS, check)
 
 
 @pytest.mark.parametrize("on_token", [True, False])
-def test_the_tokens_of_others_need_rights(on_token):
+def test_access_to_other_users_tokens_needs_acls(on_token):
     async def check(node):
         alice, bob, carol = [await logged_in(name) for name in ("alice", "bob", "carol")]
         operator, token = await Client.connect(PORT), await create(alice)
@@ -143,7 +160,11 @@ def test_the_tokens_of_others_need_rights(on_token):
         assert [each.hmac for each in (await describe(carol, "alice")).tokens] == [token.hmac]
         assert (await describe(carol, "carol")).tokens == []
         refused = await create(carol, owner="User:alice")
-        assert (refused.error_code, refused.principal_name, refused.hmac) == (65, "alice", b"")
+        assert (refused.error_code, refused.principal_name, refused.hmac) == (
+            ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED,
+            "alice",
+            b"",
+        )
         await grant(13, 7, "User:alice")
         made = await create(carol, owner="User:alice")
         assert (made.principal_name, made.token_requester_principal_name) == ("alice", "carol")
@@ -164,11 +185,13 @@ def test_only_version_3_names_the_requester(version):
     with_broker(TOKENS, check)
 
 
-def test_without_a_secret_key_there_are_no_tokens():
+def test_tokens_are_disabled_without_a_secret_key():
     async def check(node):
         alice = await logged_in("alice")
         token = await create(alice)
         answers = [token, await renew(alice, token), await expire(alice, token)]
-        assert [each.error_code for each in (*answers, await describe(alice))] == [61] * 4
+        assert [each.error_code for each in (*answers, await describe(alice))] == [
+            ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
+        ] * 4
 
     with_broker({}, check)

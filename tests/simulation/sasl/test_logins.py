@@ -1,4 +1,6 @@
-"""Nothing is served before a login, and who has not logged in costs little."""
+"""The broker serves no request before authentication, and limits the resources of unauthenticated
+clients.
+"""
 
 import asyncio
 import logging
@@ -20,6 +22,7 @@ from harness.logins import (
 from harness.peer import framed
 
 from minikafka.channel.sasl_mechanisms import Scram
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
@@ -52,19 +55,25 @@ def now() -> float:
     ("before", "codes"),
     [
         ([], []),
-        ([VERSIONS], [0]),
-        ([VERSIONS, VERSIONS, HANDSHAKE, RIGHT], [0]),
+        ([VERSIONS], [ErrorCode.NONE]),
+        ([VERSIONS, VERSIONS, HANDSHAKE, RIGHT], [ErrorCode.NONE]),
         ([RIGHT], []),
-        ([HANDSHAKE], [0]),
-        ([HANDSHAKE, VERSIONS, RIGHT], [0, 34]),
-        ([HANDSHAKE, HANDSHAKE, RIGHT], [0, 34]),
-        ([HANDSHAKE, WRONG], [0, 58]),
-        ([HANDSHAKE, WRONG, RIGHT], [0, 58]),
-        ([HANDSHAKE, WRONG, HANDSHAKE, RIGHT], [0, 58]),
-        ([SaslHandshakeRequest(mechanism="GSSAPI"), HANDSHAKE, RIGHT], [33]),
+        ([HANDSHAKE], [ErrorCode.NONE]),
+        ([HANDSHAKE, VERSIONS, RIGHT], [ErrorCode.NONE, ErrorCode.ILLEGAL_SASL_STATE]),
+        ([HANDSHAKE, HANDSHAKE, RIGHT], [ErrorCode.NONE, ErrorCode.ILLEGAL_SASL_STATE]),
+        ([HANDSHAKE, WRONG], [ErrorCode.NONE, ErrorCode.SASL_AUTHENTICATION_FAILED]),
+        ([HANDSHAKE, WRONG, RIGHT], [ErrorCode.NONE, ErrorCode.SASL_AUTHENTICATION_FAILED]),
+        (
+            [HANDSHAKE, WRONG, HANDSHAKE, RIGHT],
+            [ErrorCode.NONE, ErrorCode.SASL_AUTHENTICATION_FAILED],
+        ),
+        (
+            [SaslHandshakeRequest(mechanism="GSSAPI"), HANDSHAKE, RIGHT],
+            [ErrorCode.UNSUPPORTED_SASL_MECHANISM],
+        ),
     ],
 )
-def test_a_request_behind_anything_but_a_login_is_never_served(before, codes):
+def test_request_is_not_served_without_successful_authentication(before, codes):
     async def check(node):
         client = await Client.connect()
         client.send(*before, CREATE)
@@ -75,7 +84,7 @@ def test_a_request_behind_anything_but_a_login_is_never_served(before, codes):
     with_broker({}, check)
 
 
-def test_nor_is_one_that_arrives_in_pieces():
+def test_fragmented_request_is_not_served_before_authentication():
     async def check(node):
         client, frame = await Client.connect(), framed(CREATE, 7)
         for piece in (frame[:9], frame[9:]):
@@ -87,22 +96,25 @@ def test_nor_is_one_that_arrives_in_pieces():
     with_broker({}, check)
 
 
-def test_requests_in_one_piece_with_a_login_are_served_and_may_be_large():
+def test_requests_pipelined_after_authentication_are_served_and_may_be_large():
     async def check(node):
         client = await Client.connect()
         client.send(VERSIONS, HANDSHAKE, RIGHT, LARGE, CREATE, HANDSHAKE, RIGHT)
         answers = [await client.receive() for _ in range(7)]
         assert answers[1].mechanisms == ["PLAIN", SHA_256, SHA_512, "OAUTHBEARER"]
-        assert (answers[2].error_code, answers[2].session_lifetime_ms) == (0, 0)
+        assert (answers[2].error_code, answers[2].session_lifetime_ms) == (ErrorCode.NONE, 0)
         assert len(answers[3].topics) == 3000
         assert "made" in node.broker.quorum.image.topics
-        assert [answer.error_code for answer in answers[5:]] == [34, 34]
+        assert [answer.error_code for answer in answers[5:]] == [
+            ErrorCode.ILLEGAL_SASL_STATE,
+            ErrorCode.ILLEGAL_SASL_STATE,
+        ]
 
     with_broker({}, check)
 
 
 @pytest.mark.parametrize(
-    ("token", "told"),
+    ("token", "message"),
     [
         (b"alice\0alice\0alice-secret", ""),
         (b"bob\0alice\0alice-secret", "authorization id that is different"),
@@ -115,23 +127,25 @@ def test_requests_in_one_piece_with_a_login_are_served_and_may_be_large():
         (b"", "expected 3 tokens, got 1"),
     ],
 )
-def test_plain_tells_what_kafka_tells_and_logs_no_secret(token, told, caplog):
+def test_plain_returns_kafkas_error_messages_and_logs_no_secret(token, message, caplog):
     async def check(node):
         client = await Client.connect()
         await client.call(HANDSHAKE)
         answer = await client.call(SaslAuthenticateRequest(auth_bytes=token))
-        assert answer.error_code == (58 if told else 0)
-        assert told in answer.error_message
+        assert answer.error_code == (
+            ErrorCode.SASL_AUTHENTICATION_FAILED if message else ErrorCode.NONE
+        )
+        assert message in answer.error_message
 
     caplog.set_level(logging.DEBUG)
     with_broker({}, check)
-    assert caplog.text.count("authentication failed") == bool(told)
+    assert caplog.text.count("authentication failed") == bool(message)
     assert "-secre" not in caplog.text
     assert "hush" not in caplog.text
 
 
 @pytest.mark.parametrize("request_", [RIGHT, WRONG])
-def test_after_the_old_handshake_tokens_are_bare(request_):
+def test_sasl_tokens_are_unwrapped_after_handshake_v0(request_):
     async def check(node):
         client = await Client.connect()
         await client.call(HANDSHAKE, 0)
@@ -145,13 +159,18 @@ def test_after_the_old_handshake_tokens_are_bare(request_):
     with_broker({}, check)
 
 
-def test_scram_users_come_and_go():
+def test_scram_credentials_can_be_added_changed_and_deleted():
     async def check(node):
         operator = await Client.connect(PORT)
         await set_password(operator, "a=b,c", "fïrst", SHA_256)
         await set_password(operator, "a=b,c", "other", SHA_512)
         tried = [("fïrst", SHA_256), ("other", SHA_512), ("other", SHA_256), ("fïrst", "PLAIN")]
-        assert [await login_code("a=b,c", *each) for each in tried] == [0, 0, 58, 58]
+        assert [await login_code("a=b,c", *each) for each in tried] == [
+            ErrorCode.NONE,
+            ErrorCode.NONE,
+            ErrorCode.SASL_AUTHENTICATION_FAILED,
+            ErrorCode.SASL_AUTHENTICATION_FAILED,
+        ]
         wrong, unknown, staying = [await Client.connect() for _ in range(3)]
         await wrong.log_in("a=b,c", "wrong", SHA_256)
         await unknown.log_in("nobody", "wrong", SHA_256)
@@ -164,7 +183,11 @@ def test_scram_users_come_and_go():
         node.start()
         await until_serving(node)
         tried = [("fïrst", SHA_256), ("second", SHA_256), ("other", SHA_512)]
-        assert [await login_code("a=b,c", *each) for each in tried] == [58, 0, 58]
+        assert [await login_code("a=b,c", *each) for each in tried] == [
+            ErrorCode.SASL_AUTHENTICATION_FAILED,
+            ErrorCode.NONE,
+            ErrorCode.SASL_AUTHENTICATION_FAILED,
+        ]
 
     with_broker({}, check)
 
@@ -177,15 +200,27 @@ def test_a_scram_exchange_cannot_be_replayed():
         steps.append(SaslAuthenticateRequest(auth_bytes=next(exchange)))
         challenge = [await client.call(step) for step in steps][-1].auth_bytes
         steps.append(SaslAuthenticateRequest(auth_bytes=exchange.send(challenge)))
-        assert (await client.call(steps[-1])).error_code == 0
+        assert (await client.call(steps[-1])).error_code == ErrorCode.NONE
         listener = await Client.connect()
-        assert [(await listener.call(step)).error_code for step in steps] == [0, 0, 58]
+        assert [(await listener.call(step)).error_code for step in steps] == [
+            ErrorCode.NONE,
+            ErrorCode.NONE,
+            ErrorCode.SASL_AUTHENTICATION_FAILED,
+        ]
 
     with_broker({}, check)
 
 
-@pytest.mark.parametrize(("nonce", "code"), [("{}", 0), ("own{}", 0), ("own", 58), ("{}x", 58)])
-def test_a_right_proof_counts_only_with_the_nonce_of_its_exchange(nonce, code):
+@pytest.mark.parametrize(
+    ("nonce", "code"),
+    [
+        ("{}", ErrorCode.NONE),
+        ("own{}", ErrorCode.NONE),
+        ("own", ErrorCode.SASL_AUTHENTICATION_FAILED),
+        ("{}x", ErrorCode.SASL_AUTHENTICATION_FAILED),
+    ],
+)
+def test_valid_scram_proof_needs_the_nonce_of_its_exchange(nonce, code):
     def exchange():
         scram, first = SCRAM_BY_NAME[SHA_256], "n=alice,r=own"
         challenge = (yield f"n,,{first}".encode()).decode()
@@ -201,7 +236,7 @@ def test_a_right_proof_counts_only_with_the_nonce_of_its_exchange(nonce, code):
     with_broker({}, check)
 
 
-def test_refusals_wait_and_hold_up_nobody():
+def test_failed_authentication_delay_does_not_block_other_clients():
     async def check(node):
         alice = await logged_in("alice")
         guessers = [await Client.connect() for _ in range(100)]
@@ -209,16 +244,19 @@ def test_refusals_wait_and_hold_up_nobody():
         for guesser in guessers:
             guesser.send(HANDSHAKE, WRONG)
         assert await alice.is_served()
-        assert await login_code("bob") == 0
+        assert await login_code("bob") == ErrorCode.NONE
         assert now() - began < 1
         for guesser in guessers:
-            assert [(await guesser.receive()).error_code for _ in range(2)] == [0, 58]
+            assert [(await guesser.receive()).error_code for _ in range(2)] == [
+                ErrorCode.NONE,
+                ErrorCode.SASL_AUTHENTICATION_FAILED,
+            ]
             assert 3 <= now() - began < 4
 
     with_broker({"connection.failed.authentication.delay.ms": "3000"}, check)
 
 
-def test_a_login_has_its_time_and_its_size():
+def test_authentication_has_time_and_size_limits():
     async def check(node):
         silent, slow, large = [await Client.connect() for _ in range(3)]
         alice = await logged_in("alice")
@@ -235,7 +273,7 @@ def test_a_login_has_its_time_and_its_size():
     with_broker({"sasl.server.max.receive.size": "1000"}, check)
 
 
-def test_stalled_logins_leave_the_memory_to_those_who_are_in():
+def test_stalled_authentications_leave_memory_for_authenticated_clients():
     async def check(node):
         alice, beginner = await logged_in("alice"), await Client.connect()
         first_bytes = framed(HANDSHAKE, 1)
@@ -256,14 +294,14 @@ def test_stalled_logins_leave_the_memory_to_those_who_are_in():
     with_broker(memory, check)
 
 
-def test_of_too_many_without_a_login_the_oldest_go(monkeypatch):
+def test_oldest_unauthenticated_connections_are_closed_over_the_limit(monkeypatch):
     async def check(node):
         alice = await logged_in("alice")
         silent = [await Client.connect() for _ in range(5)]
         await asyncio.sleep(1)
         assert [client.is_closed for client in silent] == [True, True, False, False, False]
         assert await alice.is_served()
-        assert await login_code("bob") == 0
+        assert await login_code("bob") == ErrorCode.NONE
 
     monkeypatch.setattr(sasl_gate, "PENDING_MAX", 3)
     with_broker({}, check)
@@ -272,21 +310,23 @@ def test_of_too_many_without_a_login_the_oldest_go(monkeypatch):
 @pytest.mark.parametrize(
     "key", ["connections.max.reauth.ms", "listener.name.client.plain.connections.max.reauth.ms"]
 )
-def test_a_session_ends_unless_the_same_user_logs_in_again(key):
+def test_session_expires_unless_the_same_user_reauthenticates(key):
     async def check(node):
         again, late, idle, other, wrong, switch = [await logged_in("alice") for _ in range(6)]
         assert again.lifetime_ms == 20_000
         await asyncio.sleep(10)
-        assert await again.log_in("alice") == 0
-        assert await again.log_in("alice") == 34  # not twice in a second
-        assert await other.log_in("bob") == 58
+        assert await again.log_in("alice") == ErrorCode.NONE
+        assert (
+            await again.log_in("alice") == ErrorCode.ILLEGAL_SASL_STATE
+        )  # Reauthentication is limited to once per second.
+        assert await other.log_in("bob") == ErrorCode.SASL_AUTHENTICATION_FAILED
         assert other.told.endswith("from User.alice: User.bob")
-        assert await wrong.log_in("alice", "wrong") == 58
+        assert await wrong.log_in("alice", "wrong") == ErrorCode.SASL_AUTHENTICATION_FAILED
         with pytest.raises(EOFError):
             await switch.log_in("alice", mechanism=SHA_256)
         assert [await each.is_served() for each in (other, wrong, switch)] == [False] * 3
         await asyncio.sleep(11)
-        assert await late.log_in("alice") == 0
+        assert await late.log_in("alice") == ErrorCode.NONE
         idle.send(CREATE)
         assert await idle.ends()
         assert not node.broker.quorum.image.topics
@@ -295,7 +335,7 @@ def test_a_session_ends_unless_the_same_user_logs_in_again(key):
     with_broker({key: "20000"}, check)
 
 
-def test_altered_users_and_mechanisms_count_from_the_next_login():
+def test_altered_users_and_mechanisms_apply_to_next_authentication():
     async def check(node):
         alice, key = await logged_in("alice"), "listener.name.client.plain.sasl.jaas.config"
         async with Admin(node.address) as admin:
@@ -309,12 +349,15 @@ def test_altered_users_and_mechanisms_count_from_the_next_login():
                 with pytest.raises(ClientError, match=r"sasl\.jaas\.config|Ldap") as raised:
                     await alter(key, refused)
                 assert "hush" not in str(raised.value)
-            assert [await login_code("alice", each) for each in ("", "new")] == [58, 0]
+            assert [await login_code("alice", each) for each in ("", "new")] == [
+                ErrorCode.SASL_AUTHENTICATION_FAILED,
+                ErrorCode.NONE,
+            ]
             assert await alice.is_served()
             described = await admin.describe_configs(ResourceType.BROKER, "1")
             assert described[key].value is None
             assert "user_" not in repr(described)
             await alter("listener.name.client.sasl.enabled.mechanisms", SHA_512)
-            assert await login_code("alice", "new") == 33
+            assert await login_code("alice", "new") == ErrorCode.UNSUPPORTED_SASL_MECHANISM
 
     with_broker({}, check)
