@@ -22,7 +22,7 @@ from minikafka_client import Admin, NewTopic
 
 @pytest.mark.usefixtures("quiet")
 @pytest.mark.parametrize("seed", range(2))
-@pytest.mark.parametrize("mishap", DISK_FAULTS)
+@pytest.mark.parametrize("disk_fault", DISK_FAULTS)
 def test_disk_loss_never_discards_committed_metadata(disk_fault: str, seed: int) -> None:
     assert run_lost_disks(seed, faults=[disk_fault]).violations == []
 

@@ -129,12 +129,13 @@ class SingleBroker:
         await self._cluster.until(SETTLES_S, lambda: "" if image.topics else "no topic exists")
         async with self._disk_swap:
             await self._kill_when_running()
+            if not self._is_second_disk_in_use():
+                # The broker would rightly format a new directory and put new partitions there.
+                # Mounting the disk over that directory would then destroy them.
+                return
             mount = self._node.disk.mount()
-            # If the disk has no partition, the broker rightly formats the empty mount point and
-            # uses it. Mounting the disk over those files would then destroy them.
-            leaves_mount_point = random() < _MOUNT_POINT_SHARE and self._is_second_disk_in_use()
             mount.rename(SECOND_LOG_DIR, _UNMOUNTED)
-            if leaves_mount_point:
+            if random() < _MOUNT_POINT_SHARE:
                 mount.mkdir(SECOND_LOG_DIR)
             mount.fsync_dir_now("/")
             for _ in range(1 + int(random() * 2)):

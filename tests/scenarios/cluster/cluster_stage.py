@@ -46,7 +46,7 @@ _OPTIONS: Any = {
 
 
 def fault_free_parameters(topology: str) -> ClusterParameters:
-    """Return parameters without faults, with Kafka's default settings except for shorter timeouts."""
+    """Return parameters without faults, with default settings except for shorter timeouts."""
     parameters = random_parameters(Random("calm").random, topology, ())
     settings = {
         "broker.session.timeout.ms": "3000",
