@@ -114,6 +114,8 @@ class ClientHistory:
             )
         before = self.read.get(position, value)
         if not (before == value or self.may_be_lost(before, position)):
+            if self.may_be_lost(value, position):
+                return  # This consumer fetched the record before a power loss removed it.
             self._findings.violate(
                 SERVED,
                 f"the record at {position} changed from {name_of(before)} to {name_of(value)}",

@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.sim.cluster.branch_probes import count_branches, loading_in_chunks
 from minikafka.sim.cluster.coordinator_checker import watch_refused_writes
 from minikafka.sim.cluster.fault_injector import FaultInjector
@@ -266,6 +268,11 @@ class _ExceptionReporter(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         error = record.exc_info[1] if record.exc_info else None
+        is_disk_error = (
+            isinstance(error, KafkaError) and error.code is ErrorCode.KAFKA_STORAGE_ERROR
+        )
+        if is_disk_error and ACTIVATE_TASK in record.getMessage():
+            return  # A controller that has no disk space for its first records stops on purpose.
         if isinstance(error, Exception) and not isinstance(error, OSError):
             self._report(f"{record.getMessage()}: {error!r}")
 
