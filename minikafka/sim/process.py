@@ -121,7 +121,7 @@ class Process:
         self.loop.dequeue(self)
 
     def resume(self) -> None:
-        """Undo one call of `stop`."""
+        """Undo one call of `stop`, so that the process can run again once all are undone."""
         self.stops -= 1
         self.loop.enqueue(self)
 

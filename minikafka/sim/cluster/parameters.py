@@ -34,7 +34,7 @@ FAULTS: Final = (
     "refused writes",
 )
 _DRAWN_SEPARATELY: Final = "refused writes"
-"""This fault is drawn separately (see `refusals`), so that it does not change a seed's other
+"""The fault that is drawn separately (see `refusals`), so that it does not change a seed's other
 faults.
 """
 _EQUAL_SPEEDS_SHARE: Final = 0.15

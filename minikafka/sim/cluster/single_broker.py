@@ -39,7 +39,7 @@ FAULTS: Final = (
 MISSING_DISK: Final = "missing disk"
 KILL_AFTER_DELETION: Final = "kill after deletion"
 STORAGE_FAULTS: Final = (MISSING_DISK, KILL_AFTER_DELETION)
-"""These faults are injected only if `--faults` names them."""
+"""The storage faults, which are injected only if `--faults` names them."""
 DURABLE: Final = "confirmed data survives any power loss"
 
 _METADATA_LOG: Final = "__cluster_metadata-0"

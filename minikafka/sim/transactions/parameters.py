@@ -25,7 +25,9 @@ _LOSE_PAGE_CACHE: Final = (
     "failing fsync",
     "full disk",
 )
-"""These faults are used only in seeds that flush every record, because Kafka gives no guarantees
+"""Faults that lose the page cache.
+
+They are used only in seeds that flush every record, because Kafka gives no guarantees
 for transactions that lose records.
 """
 _NEED_PEERS: Final = (
