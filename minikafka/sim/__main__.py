@@ -153,19 +153,7 @@ def _options() -> argparse.Namespace:
         default="hosts",
         help="'shuffle' also reorders the callbacks within each process (default: hosts)",
     )
-    parser.add_argument(
-        "--faults",
-        help="a comma-separated list of the faults that seeds choose from, or 'none'. "
-        f"For one node: {', '.join(single_broker.FAULTS)}, and only on request "
-        f"{', '.join(single_broker.STORAGE_FAULTS)}. "
-        f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
-        f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
-        f"For the queues workload: {', '.join(queues.FAULTS)}. "
-        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
-    )
-    parser.add_argument(
-        "--keep", help="inject only the scheduled faults with these comma-separated numbers"
-    )
+    _add_fault_options(parser)
     parser.add_argument(
         "--all-branches",
         action="store_true",
@@ -195,6 +183,22 @@ def _options() -> argparse.Namespace:
         help="the log level of the simulated brokers and clients (default: CRITICAL)",
     )
     return parser.parse_args()
+
+
+def _add_fault_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--faults",
+        help="a comma-separated list of the faults that seeds choose from, or 'none'. "
+        f"For one node: {', '.join(single_broker.FAULTS)}, and only on request "
+        f"{', '.join(single_broker.STORAGE_FAULTS)}. "
+        f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
+        f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
+        f"For the queues workload: {', '.join(queues.FAULTS)}. "
+        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
+    )
+    parser.add_argument(
+        "--keep", help="inject only the scheduled faults with these comma-separated numbers"
+    )
 
 
 def _fault_names(

@@ -46,6 +46,8 @@ def test_broker_startup_waits_while_controller_disk_is_full(is_registered: bool)
         def fill_disk(*_: object) -> None:
             if (cluster.metadata.broker_epoch(1) != old_epoch) == is_registered:
                 disk.capacity = disk.used
+                # The broker then needs more than a heartbeat interval to see its registration.
+                broker.disk.flush_s = 0.5
 
         broker.crash(power=False)
         await asyncio.sleep(2)
@@ -57,7 +59,7 @@ def test_broker_startup_waits_while_controller_disk_is_full(is_registered: bool)
         assert (cluster.metadata.broker_epoch(1) != old_epoch) == is_registered
 
         cluster.metadata.after.remove(fill_disk)
-        disk.capacity = capacity
+        disk.capacity, broker.disk.flush_s = capacity, 0.002
         await asyncio.sleep(5)
         assert (broker.failure, broker.is_serving) == (None, True)
 
