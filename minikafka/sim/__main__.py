@@ -165,11 +165,6 @@ def _options() -> argparse.Namespace:
         help="produce fewer records between faults (records workload)",
     )
     parser.add_argument(
-        "--shrink",
-        action="store_true",
-        help="reduce a failing seed to the faults that it needs to fail",
-    )
-    parser.add_argument(
         "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
     )
     parser.add_argument(
@@ -198,6 +193,11 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--keep", help="inject only the scheduled faults with these comma-separated numbers"
+    )
+    parser.add_argument(
+        "--shrink",
+        action="store_true",
+        help="reduce a failing seed to the faults that it needs to fail",
     )
 
 
