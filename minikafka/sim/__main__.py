@@ -1,21 +1,7 @@
-"""`python -m minikafka.sim`: run seeds, and say how a failing one is run again.
+"""The command `python -m minikafka.sim`, which runs simulation seeds.
 
-python -m minikafka.sim --seed 7              one seed; the same digest in every run
-python -m minikafka.sim --seeds 2000          many, a line for each that fails, and a summary
-python -m minikafka.sim --nodes 3 --minutes 5 clusters of three, as many as the time allows
-python -m minikafka.sim --nodes any --minutes 60 --all-branches
-                                              and what matters must have happened in them
-python -m minikafka.sim --nodes 3 --seed 7 --shrink
-                                              the fewest of its faults with which it still fails
-python -m minikafka.sim --workload transactions --nodes any --seeds 1000
-                                              transactions and KIP-848 groups
-python -m minikafka.sim --workload queues --nodes any --seeds 1000
-                                              share groups and streams groups
-python -m minikafka.sim --workload rights --nodes any --seeds 1000
-                                              an authorizer, and ACLs that change
-python -m minikafka.sim --workload disks --nodes any --seeds 1000
-                                              voters that lose their disks, empty ones added
-python -m minikafka.sim --seed 7 --trace --log-level INFO
+For each failing seed, the command prints the violated guarantees and a command line that repeats
+the run. `docs/simulation.md` describes the options and has examples.
 """
 
 import argparse
@@ -27,22 +13,20 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from minikafka.sim.cluster import lost_disks
+from minikafka.sim.cluster import lost_disks, single_broker
 from minikafka.sim.cluster.cluster import ClusterOutcome
 from minikafka.sim.cluster.findings import BRANCHES
 from minikafka.sim.cluster.parameters import FAULTS as CLUSTER_FAULTS
 from minikafka.sim.cluster.scenario import run_cluster
-from minikafka.sim.cluster.shrink import shrink
+from minikafka.sim.cluster.schedule import shrink
 from minikafka.sim.cluster.topologies import TOPOLOGIES
-from minikafka.sim.parameters import FAULTS, STORAGE_FAULTS
 from minikafka.sim.queues import parameters as queues
 from minikafka.sim.queues.scenario import run_queues
 from minikafka.sim.rights import scenario as rights
-from minikafka.sim.scenario import Outcome, run_seed
 from minikafka.sim.transactions import parameters as transactions
 from minikafka.sim.transactions.scenario import run_transactions
 
-ONE_NODE = "1"
+ONE_NODE = single_broker.TOPOLOGY
 RECORDS, TRANSACTIONS, RIGHTS, DISKS = "records", "transactions", "rights", "disks"
 QUEUES = "queues"
 _BRANCHES = {
@@ -52,58 +36,56 @@ _BRANCHES = {
     RIGHTS: rights.BRANCHES,
     DISKS: lost_disks.BRANCHES,
 }
-_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.MISHAPS}
+_FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost_disks.DISK_FAULTS}
 
 
 def main() -> int:
-    """Run what the command line asks for; 1 if a seed failed."""
+    """Run the requested seeds. Return 1 if a seed fails or a required branch is not reached."""
     options = _options()
-    shown = logging.StreamHandler()
-    shown.setLevel(options.log_level)
-    # Errors are checked even when they are not shown.
+    handler = logging.StreamHandler()
+    handler.setLevel(options.log_level)
+    # The checkers need the ERROR log records even when the user does not want to see them.
     logging.basicConfig(
-        level=min(shown.level, logging.ERROR),
-        handlers=[shown],
+        level=min(handler.level, logging.ERROR),
+        handlers=[handler],
         format="%(levelname)s %(message)s (%(name)s)",
     )
-    outcomes: list[Outcome | ClusterOutcome] = []
+    outcomes: list[ClusterOutcome] = []
     started = time.perf_counter()
     is_one = options.seed is not None
     for seed in [options.seed] if is_one else _seeds(options, started):
-        # Collect once, when the whole world of the seed is garbage: its memory is then reused.
+        # Garbage is collected once per seed, when all objects of the run have become unreachable.
+        # The next seed then reuses their memory.
         gc.disable()
         outcome = run(seed, options)
-        gc.collect(0 if len(outcomes) % 20 else 2)  # finalizers let some outlive a collection
+        # A full collection is needed now and then, because finalizers keep some objects alive.
+        gc.collect(0 if len(outcomes) % 20 else 2)
         gc.enable()
-        outcomes.append(_without_details(outcome))
+        # The traces and timelines of thousands of seeds would fill the memory.
+        outcomes.append(outcome._replace(trace=[], timeline=[]))
         sys.stdout.writelines(f"{line}\n" for line in outcome.trace)
-        if options.story and isinstance(outcome, ClusterOutcome):
-            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.story)
+        if options.story:
+            sys.stdout.writelines(f"{at:9.3f} s  {what}\n" for at, what in outcome.timeline)
         if outcome.violations or is_one:
-            _tell(outcome, options)
-        if outcome.violations and options.shrink and isinstance(outcome, ClusterOutcome):
-            _tell_shrunk(outcome, options)
+            _print_outcome(outcome, options)
+        if outcome.violations and options.shrink:
+            _print_shrunk(outcome, options)
     branches = _BRANCHES[options.workload]
-    missed = [name for name in branches if not any(name in each for each in _reached(outcomes))]
+    missed = [name for name in branches if not any(name in each.reached for each in outcomes)]
     if not is_one:
         _summarize(outcomes, time.perf_counter() - started, missed)
     has_failed = any(outcome.violations for outcome in outcomes)
     return 1 if has_failed or (options.all_branches and missed) else 0
 
 
-def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
-    """One seed."""
+def run(seed: int, options: argparse.Namespace) -> ClusterOutcome:
+    """Run one seed with the workload and the faults that the command line selects."""
+    known = _FAULTS.get(options.workload, CLUSTER_FAULTS)
+    only_by_name: tuple[str, ...] = ()
     if options.nodes == ONE_NODE and options.workload == RECORDS:
-        faults = _fault_names(options.faults, FAULTS, STORAGE_FAULTS)
-        return run_seed(
-            seed,
-            durability=options.durability,
-            order=options.order,
-            faults=faults,
-            with_trace=options.trace,
-        )
+        known, only_by_name = single_broker.FAULTS, single_broker.STORAGE_FAULTS
     workloads: dict[str, Callable[..., ClusterOutcome]] = {
-        RECORDS: partial(run_cluster, light=options.light),
+        RECORDS: partial(run_cluster, light=options.light, durability=options.durability),
         TRANSACTIONS: run_transactions,
         QUEUES: run_queues,
         RIGHTS: rights.run_rights,
@@ -113,17 +95,10 @@ def run(seed: int, options: argparse.Namespace) -> Outcome | ClusterOutcome:
         seed,
         topology=None if options.nodes == "any" else options.nodes,
         order=options.order,
-        faults=_fault_names(options.faults, _FAULTS.get(options.workload, CLUSTER_FAULTS)),
+        faults=_fault_names(options.faults, known, only_by_name),
         keep=None if options.keep is None else [int(n) for n in options.keep.split(",") if n],
         with_trace=options.trace,
     )
-
-
-def _without_details(outcome: Outcome | ClusterOutcome) -> Outcome | ClusterOutcome:
-    """What the summary needs; the stories of thousands of seeds would fill the memory."""
-    if isinstance(outcome, ClusterOutcome):
-        return outcome._replace(trace=[], story=[])
-    return outcome._replace(trace=[])
 
 
 def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
@@ -138,48 +113,92 @@ def _seeds(options: argparse.Namespace, started: float) -> Iterator[int]:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m minikafka.sim", description="Runs brokers and clients from seeds."
+        prog="python -m minikafka.sim",
+        description="Run brokers, clients and faults in a deterministic simulation. Each seed "
+        "produces one reproducible run. The exit status is 1 if a seed violates a guarantee.",
     )
-    parser.add_argument("--seed", type=int, help="this one seed")
-    parser.add_argument("--seeds", type=int, default=100, help="so many seeds (100)")
-    parser.add_argument("--minutes", type=float, help="as many seeds as this time allows")
-    parser.add_argument("--first", type=int, default=0, help="the first of them (0)")
+    parser.add_argument("--seed", type=int, help="run only this seed and print its result")
+    parser.add_argument(
+        "--seeds", type=int, default=100, help="the number of seeds to run (default: 100)"
+    )
+    parser.add_argument(
+        "--minutes", type=float, help="run seeds for this many minutes instead of --seeds"
+    )
+    parser.add_argument("--first", type=int, default=0, help="the first seed to run (default: 0)")
     parser.add_argument(
         "--nodes",
         choices=(ONE_NODE, *(topology for topology in TOPOLOGIES if topology != ONE_NODE), "any"),
         default=ONE_NODE,
-        help="one broker (1), or a cluster: 3 and 5 are brokers and controllers in one, 1+3 are "
-        "controllers and brokers, any leaves it to the seed",
+        help="the cluster layout: a number of combined broker and controller nodes, "
+        "CONTROLLERS+BROKERS for separate roles, or 'any' to let each seed choose (default: "
+        "1)",
     )
     parser.add_argument(
         "--workload",
         choices=(RECORDS, TRANSACTIONS, QUEUES, RIGHTS, DISKS),
         default=RECORDS,
-        help="the SDK's clients (records), transactions and KIP-848 groups, share and streams "
-        "groups (queues), changing ACLs, or voters that lose their disks",
+        help="what to simulate: producers and consumers (records, the default), transactions and "
+        "KIP-848 groups (transactions), share and streams groups (queues), changing ACLs "
+        "(rights), or voters that lose their disks (disks)",
     )
-    parser.add_argument("--durability", choices=("page-cache", "fsync"), default="page-cache")
-    parser.add_argument("--order", choices=("hosts", "shuffle"), default="hosts")
+    parser.add_argument(
+        "--durability",
+        choices=("page-cache", "fsync"),
+        default="page-cache",
+        help="with one node, 'fsync' sets flush.messages=1 on the topics (default: page-cache)",
+    )
+    parser.add_argument(
+        "--order",
+        choices=("hosts", "shuffle"),
+        default="hosts",
+        help="'shuffle' also reorders the callbacks within each process (default: hosts)",
+    )
+    _add_fault_options(parser)
+    parser.add_argument(
+        "--all-branches",
+        action="store_true",
+        help="fail unless the seeds together reach every situation that the workload lists",
+    )
+    parser.add_argument(
+        "--light",
+        action="store_true",
+        help="produce fewer records between faults (records workload)",
+    )
+    parser.add_argument(
+        "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
+    )
+    parser.add_argument(
+        "--trace",
+        action="store_true",
+        help="print every event, including packets and disk operations",
+    )
+    parser.add_argument(
+        "--log-level",
+        default="CRITICAL",
+        help="the log level of the simulated brokers and clients (default: CRITICAL)",
+    )
+    return parser.parse_args()
+
+
+def _add_fault_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--faults",
-        help=f"comma-separated, some of: {', '.join(FAULTS)}; only if they are named: "
-        f"{', '.join(STORAGE_FAULTS)}; in clusters: "
-        f"{', '.join(CLUSTER_FAULTS)}; with transactions: {', '.join(transactions.FAULTS)}; "
-        f"with queues: {', '.join(queues.FAULTS)}; "
-        f"with disks: {', '.join(lost_disks.MISHAPS)}; or none",
-    )
-    parser.add_argument("--keep", help="the numbers of the faults of a cluster that shall strike")
-    parser.add_argument(
-        "--all-branches", action="store_true", help="fail if a branch was not reached in clusters"
+        help="a comma-separated list of the faults that seeds choose from, or 'none'. "
+        f"For one node: {', '.join(single_broker.FAULTS)}, and only on request "
+        f"{', '.join(single_broker.STORAGE_FAULTS)}. "
+        f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
+        f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
+        f"For the queues workload: {', '.join(queues.FAULTS)}. "
+        f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
     )
     parser.add_argument(
-        "--light", action="store_true", help="few records between the faults of a cluster"
+        "--keep", help="inject only the scheduled faults with these comma-separated numbers"
     )
-    parser.add_argument("--shrink", action="store_true", help="leave out faults while it fails")
-    parser.add_argument("--story", action="store_true", help="tell what happens in a cluster")
-    parser.add_argument("--trace", action="store_true", help="print every event")
-    parser.add_argument("--log-level", default="CRITICAL", help="of the brokers and clients")
-    return parser.parse_args()
+    parser.add_argument(
+        "--shrink",
+        action="store_true",
+        help="reduce a failing seed to the faults that it needs to fail",
+    )
 
 
 def _fault_names(
@@ -190,14 +209,17 @@ def _fault_names(
     names = tuple(name.strip() for name in text.split(",") if name.strip() not in ("", "none"))
     unknown = [name for name in names if name not in (*known, *only_by_name)]
     if unknown:
-        raise SystemExit(f"no fault is named {', '.join(unknown)}")
+        raise SystemExit(
+            f"unknown fault for this workload and layout: {', '.join(unknown)}. --help lists the "
+            "faults."
+        )
     return names
 
 
-def _tell(outcome: Outcome | ClusterOutcome, options: argparse.Namespace) -> None:
-    verdict = "failed" if outcome.violations else "ok"
+def _print_outcome(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
+    status = "failed" if outcome.violations else "ok"
     print(
-        f"seed {outcome.seed}: {verdict}, digest {outcome.digest:08x}, {outcome.callbacks} "
+        f"seed {outcome.seed}: {status}, digest {outcome.digest:08x}, {outcome.callbacks} "
         f"callbacks, {outcome.virtual_s:.3f} virtual s, {outcome.acknowledged} records "
         f"acknowledged, {outcome.lost} of them at risk, faults {outcome.injected}"
     )
@@ -207,7 +229,7 @@ def _tell(outcome: Outcome | ClusterOutcome, options: argparse.Namespace) -> Non
         print(f"  again: {command(outcome.seed, options)}")
 
 
-def _tell_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
+def _print_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
     def fails(keep: list[int]) -> bool:
         trial = argparse.Namespace(**{**vars(options), "trace": False})
         trial.keep = ",".join(map(str, keep))
@@ -222,7 +244,7 @@ def _tell_shrunk(outcome: ClusterOutcome, options: argparse.Namespace) -> None:
 
 
 def command(seed: int, options: argparse.Namespace) -> str:
-    """How to run a seed again."""
+    """Return the command line that repeats the run of `seed`."""
     flags = f"--order {options.order}"
     if options.workload != RECORDS:
         flags = f"--workload {options.workload} --nodes {options.nodes} {flags}"
@@ -238,7 +260,7 @@ def command(seed: int, options: argparse.Namespace) -> str:
     return f"python -m minikafka.sim --seed {seed} {flags}"
 
 
-def _summarize(outcomes: list[Outcome | ClusterOutcome], seconds: float, missed: list[str]) -> None:
+def _summarize(outcomes: list[ClusterOutcome], seconds: float, missed: list[str]) -> None:
     failed = sum(bool(outcome.violations) for outcome in outcomes)
     callbacks = sum(outcome.callbacks for outcome in outcomes)
     virtual_s = sum(outcome.virtual_s for outcome in outcomes)
@@ -252,18 +274,10 @@ def _summarize(outcomes: list[Outcome | ClusterOutcome], seconds: float, missed:
         f"{sum(outcome.lost for outcome in outcomes)} of them at risk; faults: "
         + _counts([outcome.injected for outcome in outcomes])
     )
-    reached = _reached(outcomes)
-    if reached:
-        clusters = [each for each in outcomes if isinstance(each, ClusterOutcome)]
-        print(
-            f"seeds: {_counts([{f'--nodes {each.parameters.topology}:': 1} for each in clusters])}"
-        )
-        print(f"reached: {_counts(reached)}")
-        print(f"not reached: {', '.join(missed) or 'nothing'}")
-
-
-def _reached(outcomes: list[Outcome | ClusterOutcome]) -> list[dict[str, int]]:
-    return [outcome.reached for outcome in outcomes if isinstance(outcome, ClusterOutcome)]
+    topologies = [{f"--nodes {outcome.parameters.topology}:": 1} for outcome in outcomes]
+    print(f"seeds: {_counts(topologies)}")
+    print(f"reached: {_counts([outcome.reached for outcome in outcomes])}")
+    print(f"not reached: {', '.join(missed) or 'nothing'}")
 
 
 def _counts(counted: list[dict[str, int]]) -> str:

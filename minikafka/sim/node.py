@@ -1,5 +1,6 @@
-"""A machine with a whole broker on it: the broker of production, started, crashed and started again
-on the same disk."""
+"""A simulated machine that runs the production broker and can crash and restart it on the same
+disk.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -17,18 +18,22 @@ from minikafka.sim.loop import SimLoop
 PORT: Final = 9092
 LOG_DIR: Final = "/data"
 SECOND_LOG_DIR: Final = "/disk2"
-_ROOM_BYTES: Final = 1 << 20
+_MIN_FREE_BYTES: Final = 1 << 20
 
 
 class BrokerNode:
-    """`down` is set while no process runs, `failure` says why the last one ended by itself.
-    `broker` is what runs in it, to be looked at; it `is_serving` between its start and its stop.
+    """A simulated machine with a disk and a broker process.
 
-    `refusals` are the starts that failed on a disk with room and without a fault; `is_excused` says
-    that the disk has, or had in this life, no room or a fault.
-
-    `before_power_loss` is called when the state of the disk can still be looked at, `after_crash`
-    (with power) when it is what the next start will find.
+    Attributes:
+        down: An event that is set while no broker process is running.
+        failure: The error with which the last process exited, if any.
+        broker: The running broker, for inspection by checkers.
+        is_serving: Whether the broker has finished starting and has not begun to stop.
+        refusals: The errors of startups that failed although the disk was healthy.
+        had_disk_fault: Whether the disk was full or faulty at any time during the current process.
+        before_power_loss: Called just before a power loss changes the disk.
+        after_crash: Called with `power` after a crash, when the disk is in the state that the next
+            process will find.
     """
 
     def __init__(
@@ -47,14 +52,14 @@ class BrokerNode:
         self.down = asyncio.Event()
         self.failure: Exception | None = None
         self.refusals: list[str] = []
-        self.is_excused = False
+        self.had_disk_fault = False
         self.is_serving = False
         self.broker: Broker | None = None
         self.before_power_loss: Callable[[], None] = _nothing
-        self.after_crash: Callable[[bool], None] = _nothing_of_it
+        self.after_crash: Callable[[bool], None] = _ignore_crash
         self.cluster_id = cluster_id
         self._stopping: asyncio.Future[None] | None = None
-        # Each is a volume: somebody has made and mounted it.
+        # Each log directory represents a volume that an operator has already mounted.
         self.log_dirs = settings.get("log.dirs", LOG_DIR).split(",")
         mount = self.disk.mount()
         for path in self.log_dirs:
@@ -66,49 +71,51 @@ class BrokerNode:
         self.down.set()
 
     def configure(self, settings: dict[str, str]) -> None:
-        """Change these settings for the next start."""
+        """Change the given settings. The new values take effect at the next start."""
         self._properties |= settings
         self._settings = BrokerSettings.parse(self._properties)
 
     @property
     def address(self) -> str:
-        """For clients."""
+        """The `host:port` address that clients connect to."""
         return f"{self.machine.name}:{PORT}"
 
     @property
     def is_stopping(self) -> bool:
-        """Whether it was asked to stop and has not ended yet."""
+        """Whether a graceful shutdown has been requested and has not finished yet."""
         return self._stopping is not None and self._stopping.done() and not self.down.is_set()
 
     def start(self) -> None:
-        """Start a broker on what the disk holds."""
+        """Start a broker process on the current content of the disk."""
         self.loop.note("start", self.machine.name)
         self.failure = None
-        room_bytes = self.disk.capacity - self.disk.used
-        self.is_excused = bool(self.disk.faults) or room_bytes < _ROOM_BYTES
+        free_bytes = self.disk.capacity - self.disk.used
+        self.had_disk_fault = bool(self.disk.faults) or free_bytes < _MIN_FREE_BYTES
         self.down.clear()
         self._stopping = self.loop.create_future()
         task = self.machine.start(self._run)
         task.add_done_callback(self._exited, context=self.loop.outside.context)
 
     def stop(self) -> None:
-        """Ask it to stop cleanly, as SIGTERM does."""
+        """Request a graceful shutdown, as SIGTERM does."""
         self.loop.note("stop", self.machine.name)
         if self._stopping is not None and not self._stopping.done():
             self._stopping.set_result(None)
 
     def crash(self, power: bool) -> None:
-        """Kill it or take its power; nothing if it is down."""
+        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if it
+        is down.
+        """
         if self.down.is_set():
             return
         if power:
             self.before_power_loss()
         self.machine.crash(power)
-        self._over()
+        self._mark_down()
         self.after_crash(power)
 
     async def _run(self) -> None:
-        assert self._stopping is not None, "start"
+        assert self._stopping is not None, "start() must be called first"
         broker = self.broker = Broker(
             self._settings,
             cluster_id=self.cluster_id,
@@ -126,23 +133,23 @@ class BrokerNode:
                 self._failed(broker.failed.exception())
         except StartError as error:
             self._failed(error)
-            if not self.is_excused:
+            if not self.had_disk_fault:
                 self.refusals.append(str(error))
         finally:
             await broker.stop()
 
     def _failed(self, error: BaseException | None) -> None:
-        assert isinstance(error, Exception), "a broker fails of something"
+        assert isinstance(error, Exception), "a failed broker must have an exception"
         self.failure = error
         self.loop.note("failed", self.machine.name, str(error))
 
     def _exited(self, task: asyncio.Task[None]) -> None:
-        """In no process: the kernel closes what a process leaves open."""
+        """Close the resources that an exited process left open, as the kernel does."""
         if not self.down.is_set():
             self.machine.crash(power=False)
-            self._over()
+            self._mark_down()
 
-    def _over(self) -> None:
+    def _mark_down(self) -> None:
         self.broker = None
         self.is_serving = False
         self.down.set()
@@ -150,7 +157,7 @@ class BrokerNode:
     # -- backups and new disks --------------------------------------------------------------------
 
     def copy_files(self, directory: str = LOG_DIR) -> dict[str, bytes]:
-        """The content of all files below `directory` by path, as a backup has them."""
+        """Return a backup of `directory`, which maps the path of each file to its content."""
         mount = self.disk.mount()
         files: dict[str, bytes] = {}
         for status in mount.scan(directory):
@@ -161,7 +168,7 @@ class BrokerNode:
         return files
 
     def replace_files(self, files: dict[str, bytes]) -> None:
-        """Let the log directory of a node that is down hold these files alone, durably."""
+        """Durably replace the content of the log directory with `files`. The node must be down."""
         mount = self.disk.mount()
         for path in self.copy_files():
             mount.unlink(path)
@@ -172,11 +179,20 @@ class BrokerNode:
             mount.replace_atomically_now(path, data)
         mount.fsync_dir_now(LOG_DIR)
 
-    # -- what is on the platter -------------------------------------------------------------------
+    # -- durability checks ------------------------------------------------------------------------
 
-    def sure_batches(self, log: str) -> bytes:
-        """The bytes of a log (`topic-0`) that every loss of power leaves and recovery must keep: up
-        to the first that might be missing."""
+    def partition_dir(self, log: str) -> str:
+        """Return the path of a log such as `topic-0`, by default in the first log directory."""
+        for path in self.log_dirs[1:]:
+            if self.disk.names.find(f"{path}/{log}") is not None:
+                return f"{path}/{log}"
+        return f"{self.log_dirs[0]}/{log}"
+
+    def durable_batches(self, log: str) -> bytes:
+        """Return the bytes of a log such as `topic-0` that would survive any power loss.
+
+        The result ends at the first byte that might be lost, because recovery discards the rest.
+        """
         kept = bytearray()
         for path, visible_bytes in self.segments(log):
             sure = self.disk.surely(path) or b""
@@ -185,8 +201,10 @@ class BrokerNode:
                 break
         return bytes(kept)
 
-    def surely_holds(self, log: str, offset: int, value: bytes) -> bool:
-        """Whether `sure_batches` has the value, which is at that offset."""
+    def is_record_durable(self, log: str, offset: int, value: bytes) -> bool:
+        """Return whether the record at `offset`, which has `value`, would survive any power
+        loss.
+        """
         found: str | None = None
         complete, before = True, 0
         for path, visible_bytes in self.segments(log):
@@ -197,7 +215,7 @@ class BrokerNode:
         return found is not None and complete and value in (self.disk.surely(found) or b"")
 
     def segments(self, log: str) -> Iterator[tuple[str, int]]:
-        """(path, size) of the segments of a log in their order."""
+        """Yield (path, size) for each segment of a log, ordered by offset."""
         for directory in (f"{path}/{log}" for path in self.log_dirs):
             node = self.disk.names.find(directory)
             for name in sorted(node.names) if isinstance(node, DirectoryNode) else ():
@@ -207,8 +225,8 @@ class BrokerNode:
 
 
 def _nothing() -> None:
-    """Nobody wants to know."""
+    """Do nothing. This is the default `before_power_loss` callback."""
 
 
-def _nothing_of_it(power: bool) -> None:
-    """Nobody wants to know."""
+def _ignore_crash(power: bool) -> None:
+    """Do nothing. This is the default `after_crash` callback."""

@@ -1,27 +1,28 @@
-"""All requests of the simulated clients with their responses, and the checks on them.
+"""The history of the simulated clients' requests and responses, and the checks on that history.
 
-Every record has a unique value. A response is compared with what `PartitionChecker` knows to be
-committed as soon as it arrives, and again with the logs at the end.
+Every record has a unique value. Each response is checked twice: on arrival against the records that
+`PartitionChecker` knows to be committed, and at the end of the run against the logs.
 """
 
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.sim.cluster.findings import Findings
 from minikafka.sim.cluster.partition_checker import PartitionChecker
-from minikafka.sim.history import name_of
 
 LOST: Final = "no acknowledged record is lost"
-SERVED: Final = "a served record never disappears or changes"
-ORDER: Final = "records keep their producer's order, each once"
-OFFSETS: Final = "the end of a log is told when it is known"
-CREATED: Final = "what the controller answers is committed"
+SERVED: Final = "a consumed record never disappears or changes"
+ORDER: Final = "records are stored once and in their producer's order"
+OFFSETS: Final = "ListOffsets never returns a stale log end offset"
+CREATED: Final = "the controller confirms only committed changes"
+DELETED: Final = "deleted records stay deleted"
 GROUPS: Final = "committed offsets are never lost"
 
 
 class Sent(NamedTuple):
-    """A record that was sent. `idempotent` means acks=all, too."""
+    """A record that a producer has sent. An `idempotent` producer also uses acks=all."""
 
     producer: str
     topic: str
@@ -30,206 +31,258 @@ class Sent(NamedTuple):
     number: int
 
 
-class Place(NamedTuple):
-    """The position of a record."""
+class RecordPosition(NamedTuple):
+    """The topic, partition and offset of a record."""
 
     topic: str
     partition: int
     offset: int
 
+    def __str__(self) -> str:
+        return f"{self.topic}-{self.partition}@{self.offset}"
 
-Partition = tuple[str, int]
+
+def name_of(value: bytes) -> str:
+    """Return the unique name at the start of a record value, without the padding."""
+    return value.partition(b" ")[0][:40].decode("ascii", "replace")
 
 
 class ClientHistory:
-    """The history of one simulated cluster."""
+    """Records the responses that clients receive from one cluster, and checks them."""
 
     def __init__(
         self,
         image: MetadataImage,
-        truth: PartitionChecker,
+        partition_checker: PartitionChecker,
         findings: Findings,
         note: Callable[..., None],
     ) -> None:
         self.sent: dict[bytes, Sent] = {}
-        self.acknowledged: dict[bytes, Place] = {}
-        self.read: dict[Place, bytes] = {}
-        self.offsets: dict[tuple[str, Partition], int] = {}
-        self._deleted: dict[Partition, int] = {}
+        self.acknowledged: dict[bytes, RecordPosition] = {}
+        self.read: dict[RecordPosition, bytes] = {}
+        self.offsets: dict[tuple[str, TopicPartition], int] = {}
+        self._deleted: dict[TopicPartition, int] = {}
+        self._must_be_gone: dict[RecordPosition, bytes] = {}
+        self.on_topic_created: Callable[[str], None] = lambda topic: None
+        self.on_record_confirmed: Callable[[bytes, RecordPosition, str], None] = lambda *record: (
+            None
+        )
         self._image = image
-        self._truth = truth
+        self._partition_checker = partition_checker
         self._findings = findings
         self._note = note
 
-    def may_be_lost(self, value: bytes, place: Place) -> bool:
-        """Whether Kafka may lose this record without breaking a guarantee."""
-        topic = self._image.topics.get(place.topic)
-        key = None if topic is None else (topic.topic_id, place.partition)
-        return (key, place.offset, value) in self._truth.lost
+    def may_be_lost(self, value: bytes, position: RecordPosition) -> bool:
+        """Return whether Kafka may lose this record without breaking a guarantee."""
+        topic = self._image.topics.get(position.topic)
+        key = None if topic is None else (topic.topic_id, position.partition)
+        return (key, position.offset, value) in self._partition_checker.lost
 
-    def may_be_gone(self, value: bytes, place: Place) -> bool:
-        """Whether it may be lost, or was deleted by DeleteRecords."""
-        deleted = self._deleted.get((place.topic, place.partition), 0)
-        return place.offset < deleted or self.may_be_lost(value, place)
+    def may_be_gone(self, value: bytes, position: RecordPosition) -> bool:
+        """Return whether the record may have been lost legitimately or deleted by DeleteRecords."""
+        deleted = self._deleted.get((position.topic, position.partition), 0)
+        return position.offset < deleted or self.may_be_lost(value, position)
 
     @property
     def all_may_be_gone(self) -> bool:
-        """Whether this holds for all acknowledged records."""
+        """Whether some records were acknowledged and all of them may have been lost or deleted."""
         acknowledged = self.acknowledged
         return bool(acknowledged) and all(
-            self.may_be_gone(value, place) for value, place in acknowledged.items()
+            self.may_be_gone(value, position) for value, position in acknowledged.items()
         )
 
-    def send(self, value: bytes, producer: str, place: Partition, *, idempotent: bool) -> None:
-        """A producer sends a record."""
-        self.sent[value] = Sent(producer, *place, idempotent, len(self.sent))
+    def send(
+        self, value: bytes, producer: str, partition: TopicPartition, *, idempotent: bool
+    ) -> None:
+        """Record that a producer is sending `value` to a partition."""
+        self.sent[value] = Sent(producer, *partition, idempotent, len(self.sent))
 
-    def acknowledge(self, value: bytes, place: Place) -> None:
-        """The producer has got its offset."""
-        self._note("acknowledged", name_of(value), *place)
-        self.acknowledged[value] = place
+    def acknowledge(self, value: bytes, position: RecordPosition) -> None:
+        """Record an acknowledgement. With acks=all, require that the record is committed."""
+        self._note("acknowledged", name_of(value), *position)
+        self.acknowledged[value] = position
         sent = self.sent[value]
         if sent.idempotent:
-            self._require_committed(LOST, value, place, "acknowledged")
+            self._require_committed(LOST, value, position, "acknowledged")
 
-    def see(self, place: Place, value: bytes) -> None:
-        """A consumer has got a record."""
-        self._note("read", name_of(value), *place)
+    def record_read(self, position: RecordPosition, value: bytes) -> None:
+        """Record that a consumer has read `value`, and check it against the committed log."""
+        self._note("read", name_of(value), *position)
         if value not in self.sent:
-            self._findings.violate(SERVED, f"{place}: nobody has sent {value[:40]!r}")
-        before = self.read.get(place, value)
-        if not (before == value or self.may_be_lost(before, place)):
             self._findings.violate(
-                SERVED, f"{place} held {name_of(before)} and holds {name_of(value)}"
+                SERVED, f"{position} contains {value[:40]!r}, which no producer sent"
             )
-        self.read[place] = value
-        self._require_committed(SERVED, value, place, "read")
+        before = self.read.get(position, value)
+        if not (before == value or self.may_be_lost(before, position)):
+            if self.may_be_lost(value, position):
+                return  # This consumer fetched the record before a power loss removed it.
+            self._findings.violate(
+                SERVED,
+                f"the record at {position} changed from {name_of(before)} to {name_of(value)}",
+            )
+        self.read[position] = value
+        self._require_committed(SERVED, value, position, "read")
 
-    def _require_committed(self, checker: str, value: bytes, place: Place, verb: str) -> None:
-        topic = self._image.topics.get(place.topic)
-        if topic is None or self.may_be_lost(value, place):
+    def _require_committed(
+        self, checker: str, value: bytes, position: RecordPosition, verb: str
+    ) -> None:
+        self.on_record_confirmed(value, position, verb)
+        topic = self._image.topics.get(position.topic)
+        if topic is None or self.may_be_lost(value, position):
             return
-        found = self._truth.log((topic.topic_id, place.partition)).values.get(place.offset)
+        found = self._partition_checker.log((topic.topic_id, position.partition)).values.get(
+            position.offset
+        )
         there = "nothing" if found is None else name_of(found)
-        sentence = f"{name_of(value)} is {verb} at {place}, where {there} is committed"
-        self._findings.require(found == value, checker, sentence)
+        message = f"{name_of(value)} was {verb} at {position}, but {there} is committed there"
+        self._findings.require(found == value, checker, message)
 
     def created(self, topic: str) -> None:
-        """CreateTopics has succeeded."""
+        """Require that a topic is in the committed metadata once CreateTopics has succeeded."""
+        self.on_topic_created(topic)
         known = topic in self._image.topics
         if not known:
-            self._findings.violate(CREATED, f"{topic} is created, and that is not committed")
+            self._findings.violate(
+                CREATED, f"CreateTopics succeeded before topic {topic} was committed"
+            )
 
-    # -- the ends of logs -------------------------------------------------------------------------
+    # -- log end offsets --------------------------------------------------------------------------
 
-    def ends(self, partition: Partition) -> dict[int, int]:
-        """The largest high watermark that any node has had, by leader epoch."""
+    def ends(self, partition: TopicPartition) -> dict[int, int]:
+        """Return the largest high watermark that any node has had in each leader epoch."""
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return {}
-        return dict(self._truth.log((topic.topic_id, partition[1])).high_watermarks)
+        return dict(self._partition_checker.log((topic.topic_id, partition[1])).high_watermarks)
 
-    def told_end(
-        self, partition: Partition, epoch: int, end: int, before: Mapping[int, int]
+    def check_log_end(
+        self, partition: TopicPartition, epoch: int, end: int, before: Mapping[int, int]
     ) -> None:
-        """ListOffsets has returned a log end; `before` is what `ends` was at the request. A leader
-        must not return an end below those of former leader epochs.
+        """Check a log end offset that ListOffsets has returned.
+
+        A leader must not return an offset below a high watermark of its own or an earlier leader
+        epoch. `before` is the result of `ends` from just before the request.
         """
         self._note("end", *partition, epoch, end)
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return
-        log = self._truth.log((topic.topic_id, partition[1]))
+        log = self._partition_checker.log((topic.topic_id, partition[1]))
         at_least = max((known for of, known in before.items() if of <= epoch), default=0)
-        sentence = f"{partition} ends at {end} in epoch {epoch}, and had ended at {at_least}"
-        self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, sentence)
+        message = (
+            f"ListOffsets returned {end} for {partition} in epoch {epoch}, below the earlier high "
+            f"watermark {at_least}"
+        )
+        self._findings.require(end >= at_least or log.was_at_risk, OFFSETS, message)
 
-    def delete(self, partition: Partition, before: int) -> None:
-        """DeleteRecords is about to be sent."""
+    def delete(self, partition: TopicPartition, before: int) -> None:
+        """Record that a client is about to delete the records below offset `before`."""
         self._deleted[partition] = max(before, self._deleted.get(partition, 0))
+
+    def require_deleted(self, partition: TopicPartition, before: int) -> None:
+        """Require that the acknowledged records below offset `before` are absent at the end."""
+        self._note("deleted", *partition, before)
+        for value, position in self.acknowledged.items():
+            if (position.topic, position.partition) == partition and position.offset < before:
+                self._must_be_gone[position] = value
 
     # -- groups -----------------------------------------------------------------------------------
 
-    def commit(self, group: str, partition: Partition, offset: int) -> None:
-        """OffsetCommit has succeeded."""
+    def commit(self, group: str, partition: TopicPartition, offset: int) -> None:
+        """Record that an OffsetCommit request has succeeded."""
         self._note("offset", group, *partition, offset)
         key = (group, partition)
         self.offsets[key] = max(offset, self.offsets.get(key, 0))
 
-    def judge_offsets(self, group: str, found: Mapping[Partition, int]) -> None:
-        """Compare the committed offsets with those that the coordinator has at the end."""
+    def check_final_offsets(self, group: str, found: Mapping[TopicPartition, int]) -> None:
+        """Require that the coordinator's final offsets are not below the acknowledged commits."""
         for (of, partition), offset in self.offsets.items():
             if of != group or self._offsets_may_be_lost() or self._was_at_risk(*partition):
                 continue
-            sentence = f"{group} had {offset} of {partition}, and has {found.get(partition)}"
-            self._findings.require(found.get(partition, -1) >= offset, GROUPS, sentence)
+            message = (
+                f"group {group} committed offset {offset} for {partition}, but its offset is now "
+                f"{found.get(partition)}"
+            )
+            self._findings.require(found.get(partition, -1) >= offset, GROUPS, message)
 
     def _was_at_risk(self, name: str, index: int) -> bool:
-        """Whether records may have been lost; then a group may have reset its offsets."""
+        """Return whether the partition may have lost records, which lets a group reset offsets."""
         topic = self._image.topics.get(name)
-        return topic is not None and self._truth.log((topic.topic_id, index)).was_at_risk
+        return (
+            topic is not None and self._partition_checker.log((topic.topic_id, index)).was_at_risk
+        )
 
     def _offsets_may_be_lost(self) -> bool:
         topic = self._image.topics.get("__consumer_offsets")
         return topic is not None and any(
-            self._truth.log((topic.topic_id, index)).was_at_risk for index in topic.partitions
+            self._partition_checker.log((topic.topic_id, index)).was_at_risk
+            for index in topic.partitions
         )
 
-    # -- in the end -------------------------------------------------------------------------------
+    # -- final checks -----------------------------------------------------------------------------
 
-    def judge(self, topic: str, found: dict[Place, bytes]) -> None:
-        """Compare everything with the content of a topic at the end."""
-        verdict = self._findings
-        places: dict[bytes, Place] = {}
-        once = self._without_returned(found)
-        for place, value in once.items():
+    def check_final_state(self, topic: str, found: dict[RecordPosition, bytes]) -> None:
+        """Compare the final content of a topic with the records that were sent, acknowledged and
+        read.
+        """
+        positions: dict[bytes, RecordPosition] = {}
+        once = self._without_restored_duplicates(found)
+        for position, value in once.items():
             name, sent = name_of(value), self.sent.get(value)
             if sent is None:
-                verdict.violate(ORDER, f"{place}: nobody has sent {name}")
+                self._findings.violate(ORDER, f"{position} contains {name}, which no producer sent")
             if sent is not None and sent.idempotent:
-                twice = f"{name} is at {places.get(value)} and at {place}"
-                verdict.require(value not in places, ORDER, twice)
-            places[value] = place
-        for value, place in self.acknowledged.items():
-            idempotent = self.sent[value].idempotent and not self.may_be_gone(value, place)
-            if place.topic == topic and idempotent:
-                kept = found.get(place) == value
+                twice = f"{name} is duplicated at {positions.get(value)} and at {position}"
+                self._findings.require(value not in positions, ORDER, twice)
+            positions[value] = position
+            if self._must_be_gone.get(position) == value:
+                self._findings.violate(DELETED, f"{name} was deleted, but is back at {position}")
+        for value, position in self.acknowledged.items():
+            idempotent = self.sent[value].idempotent and not self.may_be_gone(value, position)
+            if position.topic == topic and idempotent:
+                kept = found.get(position) == value
                 if not kept:
-                    verdict.violate(LOST, f"{name_of(value)}, acknowledged at {place}, is lost")
-        for place, value in self.read.items():
-            if place.topic == topic and not self.may_be_gone(value, place):
-                kept = found.get(place) == value
+                    self._findings.violate(
+                        LOST, f"{name_of(value)}, acknowledged at {position}, is lost"
+                    )
+        for position, value in self.read.items():
+            if position.topic == topic and not self.may_be_gone(value, position):
+                kept = found.get(position) == value
                 if not kept:
-                    verdict.violate(SERVED, f"{name_of(value)}, read at {place}, is lost")
-        self._judge_order(once)
+                    self._findings.violate(SERVED, f"{name_of(value)}, read at {position}, is lost")
+        self._check_order(once)
 
-    def _without_returned(self, found: dict[Place, bytes]) -> dict[Place, bytes]:
-        """Without records that a loss of power has removed and a later one has restored, after
-        their producer had sent them again: Kafka cannot detect these duplicates.
+    def _without_restored_duplicates(
+        self, found: dict[RecordPosition, bytes]
+    ) -> dict[RecordPosition, bytes]:
+        """Return `found` without the duplicates that Kafka cannot detect.
+
+        Such a duplicate arises when a power loss removes a record, the producer sends the record
+        again, and a later power loss restores the first copy.
         """
-        last = {found[place]: place for place in sorted(found)}
+        last = {found[position]: position for position in sorted(found)}
         return {
-            place: value
-            for place, value in found.items()
-            if last[value] == place or not self._may_have_come_back(place)
+            position: value
+            for position, value in found.items()
+            if last[value] == position or not self._may_have_been_restored(position)
         }
 
-    def _may_have_come_back(self, place: Place) -> bool:
-        topic = self._image.topics.get(place.topic)
+    def _may_have_been_restored(self, position: RecordPosition) -> bool:
+        topic = self._image.topics.get(position.topic)
         if topic is None:
             return False
-        log = self._truth.log((topic.topic_id, place.partition))
-        return log.may_have_come_back(place.offset)
+        log = self._partition_checker.log((topic.topic_id, position.partition))
+        return log.may_have_been_restored(position.offset)
 
-    def _judge_order(self, found: dict[Place, bytes]) -> None:
-        last: dict[tuple[str, Partition], int] = {}
-        for place in sorted(found):
-            value = found[place]
+    def _check_order(self, found: dict[RecordPosition, bytes]) -> None:
+        last: dict[tuple[str, TopicPartition], int] = {}
+        for position in sorted(found):
+            value = found[position]
             sent = self.sent.get(value)
             if sent is None or not sent.idempotent:
                 continue
-            key = (sent.producer, (place.topic, place.partition))
+            key = (sent.producer, (position.topic, position.partition))
             in_order = sent.number > last.get(key, -1)
-            sentence = f"{name_of(value)} at {place} is out of order"
-            self._findings.require(in_order, ORDER, sentence)
+            message = f"{name_of(value)} at {position} is out of order"
+            self._findings.require(in_order, ORDER, message)
             last[key] = sent.number

@@ -1,10 +1,14 @@
 """A simulated cluster without a workload: its nodes, their checkers and the fault injector."""
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+import logging
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from minikafka.protocol.errors import ErrorCode, KafkaError
+from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.sim.cluster.branch_probes import count_branches, loading_in_chunks
 from minikafka.sim.cluster.coordinator_checker import watch_refused_writes
 from minikafka.sim.cluster.fault_injector import FaultInjector
@@ -17,18 +21,22 @@ from minikafka.sim.cluster.schedule import Fault
 from minikafka.sim.cluster.topologies import TOPOLOGIES, make_nodes
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 from minikafka.sim.cluster.watcher import Watcher, partitions_of
-from minikafka.sim.errors import Enough, SimulationError
-from minikafka.sim.logged_exceptions import report_logged_exceptions
+from minikafka.sim.errors import SimulationError, StopSimulation
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 
 LIMIT_S: Final = 400.0
 SETTLES_S: Final = 20.0
-"""The cluster must recover within this time: less than any default timeout of 30 s, so that no
-needless wait for one goes unnoticed."""
-_STOPS_S: Final = 60.0
-"""A clean stop flushes hundreds of tiny segments, and the disk may take 50 ms for each file."""
-_LOOK_AGAIN_S: Final = 0.1
+"""The time within which the cluster must recover after the faults.
+
+The limit is shorter than the default timeouts of 30 s, so a needless wait for one of those timeouts
+fails the seed.
+"""
+_SHUTDOWN_TIMEOUT_S: Final = 60.0
+"""The time limit for a graceful shutdown, which flushes hundreds of tiny segments at up to 50 ms
+each.
+"""
+_POLL_INTERVAL_S: Final = 0.1
 NO_EXCEPTION: Final = "no unexpected exception is raised"
 AVAILABLE: Final = "everything is available again after the faults"
 
@@ -48,12 +56,14 @@ class ClusterOutcome(NamedTuple):
     injected: dict[str, int]
     reached: dict[str, int]
     trace: list[str]
-    story: list[tuple[float, str]]
+    timeline: list[tuple[float, str]]
 
 
 class SimCluster:
-    """The nodes of one seed. `branches` are the situations that `findings` may count. Unless it
-    `is_watched`, the checkers of metadata and partitions are told nothing.
+    """The nodes of one simulation run, with their checkers and the fault injector.
+
+    `branches` names the situations that `findings` may count. If `is_watched` is false, the
+    metadata and partition checkers receive no events.
     """
 
     def __init__(
@@ -106,7 +116,9 @@ class SimCluster:
         node.after_crash = lambda power: self.unclean_shutdowns.crashed(node_id, power)
 
     async def start(self, stagger_s: float) -> None:
-        """Start every node, as a service manager does, each up to `stagger_s` after the last."""
+        """Start the nodes up to `stagger_s` seconds apart, and restart each node whenever it is
+        down.
+        """
         random = self.loop.stream("begin").random
         for node in self.nodes.values():
             await asyncio.sleep(0.001 + stagger_s * random())
@@ -114,18 +126,21 @@ class SimCluster:
             self.loop.create_task(self.fault_injector.keep_running(node))
 
     async def recover(self) -> None:
-        """After the faults: wait for leaders, full ISRs and equal replicas."""
-        await self.until(_STOPS_S, self._who_is_stopping)
-        await self.until(SETTLES_S, self.what_is_missing)
-        await self.until(SETTLES_S, self._who_is_behind)
+        """Wait until every partition has a leader, a full ISR and identical replicas."""
+        await self.until(_SHUTDOWN_TIMEOUT_S, self._describe_stopping)
+        await self.until(SETTLES_S, self.describe_unavailable)
+        await self.until(SETTLES_S, self._describe_lagging)
 
     def connect(self, clients: list[str]) -> None:
-        """Set up the links between all nodes and these client machines, which faults may cut."""
+        """Register the client machines whose links faults may cut, and set the network jitter."""
         self.fault_injector.clients = clients
         self.loop.network.jitter_s = self.parameters.jitter_s
 
     def play(self, scenario: Coroutine[Any, Any, None], *, until_violated: bool) -> None:
-        """Run `scenario` to its end, or to the first violation. The results are in `findings`."""
+        """Run `scenario` and collect the results in `findings`.
+
+        With `until_violated`, the run stops at the first violation.
+        """
         loop, findings = self.loop, self.findings
         if until_violated:
             findings.on_violation = loop.interrupt
@@ -137,21 +152,21 @@ class SimCluster:
                 report_logged_exceptions(partial(findings.violate, NO_EXCEPTION)),
             ):
                 loop.run_until_complete(scenario)
-        except Enough:
+        except StopSimulation:
             pass
         except SimulationError as end:
-            findings.violate("the scenario ends", f"{type(end).__name__}: {end}")
+            findings.violate("the scenario runs to completion", f"{type(end).__name__}: {end}")
         for node in self.nodes.values():
             for refusal in node.refusals:
-                findings.violate("a broker starts on whatever a crash has left", refusal)
+                findings.violate("a broker can restart after any crash", refusal)
         for error in loop.errors:
-            sentence = f"{error['message']}: {error.get('exception')!r}"
-            findings.violate(NO_EXCEPTION, sentence)
+            message = f"{error['message']}: {error.get('exception')!r}"
+            findings.violate(NO_EXCEPTION, message)
 
     def outcome(
         self, seed: int, schedule: list[Fault], acknowledged: int, lost: int
     ) -> ClusterOutcome:
-        """The result of `play`, with the workload's counts of records."""
+        """Return the result of the finished run, including the workload's record counts."""
         return ClusterOutcome(
             seed=seed,
             parameters=self.parameters,
@@ -165,46 +180,56 @@ class SimCluster:
             injected=self.fault_injector.injected,
             reached=self.findings.reached,
             trace=self.loop.trace or [],
-            story=self.findings.story,
+            timeline=self.findings.timeline,
         )
 
     # -- waiting ----------------------------------------------------------------------------------
 
     async def until(self, at_most_s: float, obstacle: Callable[[], str]) -> None:
-        """Wait until `obstacle` names none any more; a violation after `at_most_s`."""
+        """Wait until `obstacle` returns an empty string.
+
+        If that takes longer than `at_most_s`, report the returned text as an availability
+        violation.
+        """
         deadline = self.loop.time() + at_most_s
         while reason := obstacle():
             if self.loop.time() > deadline:
-                self.findings.violate(AVAILABLE, f"after {at_most_s:g} s {reason}")
+                self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {reason}")
                 return
-            await asyncio.sleep(_LOOK_AGAIN_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def within(
-        self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], sentence: str
+        self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], message: str
     ) -> None:
-        """Wait for `tasks`; `sentence` describes the violation after `at_most_s`."""
+        """Wait for `tasks`. Report the violation `message` if they take longer than
+        `at_most_s`.
+        """
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
         for task in done:
             if not task.cancelled() and (error := task.exception()) is not None:
                 self.findings.violate(NO_EXCEPTION, f"a client has failed: {error!r}")
         if late:
             waiting = self.loop.waiting()
-            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s {sentence}: {waiting}")
+            self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {message}: {waiting}")
 
     def who_is_down(self) -> str:
-        """The nodes that are starting, stopping or not running."""
+        """Describe the nodes that are starting, stopping or down. Return "" if all are serving."""
         down = [node_id for node_id, node in self.nodes.items() if not node.is_serving]
         return f"nodes {down} are down" if down else ""
 
-    def _who_is_stopping(self) -> str:
+    def _describe_stopping(self) -> str:
         stopping = [node_id for node_id, node in self.nodes.items() if node.is_stopping]
-        return f"the clean stop of {stopping} has not ended" if stopping else ""
+        return f"nodes {stopping} are still shutting down" if stopping else ""
 
-    def what_is_missing(self) -> str:
-        """The first partitions without a leader or a full ISR, and fenced brokers."""
+    def describe_unavailable(self) -> str:
+        """Describe up to three fenced brokers or unhealthy partitions, or return "" if there are
+        none.
+
+        A partition is unhealthy if it has no leader, lacks a full ISR, or is being reassigned.
+        """
         image = self.metadata.image
         lacking = [
-            f"{topic.name}-{index} is {partition}"
+            f"{topic.name}-{index} has not recovered: {partition}"
             for topic, index, partition in image.partitions()
             if partition.leader < 0
             or sorted(partition.isr) != sorted(partition.replicas)
@@ -213,8 +238,8 @@ class SimCluster:
         lacking += [f"{broker} is fenced" for broker in image.brokers.values() if broker.fenced]
         return "; ".join(lacking[:3])
 
-    def _who_is_behind(self) -> str:
-        """The first replicas that lack records, or do not know that these are committed."""
+    def _describe_lagging(self) -> str:
+        """Describe up to three replicas whose log end or high watermark lags, or return ""."""
         ends: dict[str, dict[int, tuple[int, int]]] = {}
         behind = []
         for node_id, node in self.nodes.items():
@@ -224,8 +249,46 @@ class SimCluster:
                 name = f"{partition.topic}-{partition.index}"
                 ends.setdefault(name, {})[node_id] = at
                 if at[1] < safe:
-                    behind.append(f"{name} at node {node_id} is at {at}, committed {safe}")
+                    behind.append(
+                        f"{name} on node {node_id} has (log end, high watermark) {at}, but "
+                        f"records up to offset {safe} are committed"
+                    )
         for name, found in ends.items():
             if len({end for at in found.values() for end in at}) > 1:
-                behind.append(f"{name} has other (ends, high watermarks): {found}")
+                behind.append(
+                    f"the replicas of {name} differ in (log end, high watermark): {found}"
+                )
         return "; ".join(behind[:3])
+
+
+class _ExceptionReporter(logging.Handler):
+    def __init__(self, report: Callable[[str], None]) -> None:
+        super().__init__(logging.ERROR)
+        self._report = report
+
+    def emit(self, record: logging.LogRecord) -> None:
+        error = record.exc_info[1] if record.exc_info else None
+        is_disk_error = (
+            isinstance(error, KafkaError) and error.code is ErrorCode.KAFKA_STORAGE_ERROR
+        )
+        if is_disk_error and ACTIVATE_TASK in record.getMessage():
+            return  # A controller that has no disk space for its first records stops on purpose.
+        if isinstance(error, Exception) and not isinstance(error, OSError):
+            self._report(f"{record.getMessage()}: {error!r}")
+
+
+@contextmanager
+def report_logged_exceptions(report: Callable[[str], None]) -> Iterator[None]:
+    """Call `report` for each exception that minikafka logs inside the `with` block.
+
+    A broker catches the exceptions of its requests and tasks. Since clients retry and nodes
+    restart, a bug that raises an exception there would otherwise go unnoticed.
+
+    `OSError` is ignored, because injected faults cause it. Logging at level ERROR must be enabled.
+    """
+    logger, handler = logging.getLogger("minikafka"), _ExceptionReporter(report)
+    logger.addHandler(handler)
+    try:
+        yield
+    finally:
+        logger.removeHandler(handler)

@@ -1,4 +1,4 @@
-"""Checks coordinators: a write that the log refuses is noticed by nobody but who asked for it."""
+"""Checks that a rejected coordinator write affects only the client that requested the write."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,7 +12,7 @@ from minikafka.sim.cluster.findings import Findings
 
 @contextmanager
 def watch_refused_writes(findings: Findings) -> Iterator[None]:
-    """Look at every operation of every coordinator, until the end of the block."""
+    """Check every operation of every coordinator inside the `with` block."""
     apply = CoordinatorContext._apply
 
     @wraps(apply)
@@ -21,15 +21,20 @@ def watch_refused_writes(findings: Findings) -> Iterator[None]:
         is_written = apply(self, decision, now)
         if not is_written:
             findings.reach("write to a coordinator refused")
-            told = {id(waiter) for waiter, _ in decision.answers}
-            lost = waiting - told - {id(waiter) for waiter in self._shard.waiters()}
-            sentence = f"{self.name}: {len(lost)} others were sent away, {self.unavailable}"
+            answered = {id(waiter) for waiter, _ in decision.answers}
+            lost = waiting - answered - {id(waiter) for waiter in self._shard.waiters()}
+            message = (
+                f"{self.name} dropped {len(lost)} unrelated requests, and now answers requests "
+                f"with error {self.unavailable}"
+            )
             findings.require(
-                not lost and self.unavailable is None, "a refused write harms nobody else", sentence
+                not lost and self.unavailable is None,
+                "a rejected write affects no other request",
+                message,
             )
         return is_written
 
-    CoordinatorContext._apply = watched  # type: ignore[method-assign]  # what is being watched
+    CoordinatorContext._apply = watched  # type: ignore[method-assign]  # the method under test
     try:
         yield
     finally:

@@ -1,4 +1,4 @@
-"""Injects the scheduled faults into a cluster, and ends each of them."""
+"""Injects the scheduled faults into a cluster and removes each fault when its time is over."""
 
 import asyncio
 import errno
@@ -18,21 +18,25 @@ from minikafka.sim.disk import CrashTiming
 from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, BrokerNode
 
-_MOMENTS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
+_CRASH_TIMINGS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 _OPERATIONS_MAX: Final = 60
 _SLOWER: Final = 20
 _MANY_BYTES: Final = 1 << 40
 
 Pair = tuple[str, str]
 WorkloadFault = Callable[[Callable[[], float]], Awaitable[None]]
-"""Is given the random stream of its fault."""
+"""A coroutine function that injects a fault. Its argument is that fault's random stream."""
 
 
 class FaultInjector:
-    """`injected` counts the faults by kind; `clients` are machines whose links may be cut.
+    """Injects faults into the nodes of a cluster and into the links between machines.
 
-    A workload may add kinds of its own (`workload_faults`), and delay each fault until a critical
-    moment (`aim`).
+    `injected` counts the faults by kind. `clients` lists the client machines whose links may be
+    cut. With `clients_are_peers`, the faults that normally affect links between nodes affect the
+    links to these clients instead.
+
+    A workload can add kinds of faults to `workload_faults`, and can set `aim` to delay each fault
+    until a critical moment.
     """
 
     def __init__(
@@ -46,6 +50,7 @@ class FaultInjector:
         self._loop = loop
         self._nodes = nodes
         self.clients: list[str] = []
+        self.clients_are_peers = False
         self._metadata = metadata
         self._parameters = parameters
         self._findings = findings
@@ -57,8 +62,10 @@ class FaultInjector:
         self.injected: dict[str, int] = {}
 
     async def run(self, schedule: list[Fault], start_s: float = 0.0) -> None:
-        """Inject all faults, counting their times from `start_s`; return when the last one has
-        ended."""
+        """Inject the faults of `schedule`, and return when the last fault is over.
+
+        The times in the schedule are relative to `start_s`.
+        """
         running = []
         for fault in schedule:
             await asyncio.sleep(max(0.001, start_s + fault.at_s - self._loop.time()))
@@ -72,7 +79,7 @@ class FaultInjector:
             node.disk.cancel_crash()
 
     def was_active_since(self, moment_s: float) -> bool:
-        """Whether any fault has been in effect between then and now."""
+        """Return whether any fault has been in effect since `moment_s`."""
         return self._active > 0 or self._last_ended_s >= moment_s
 
     async def keep_running(self, node: BrokerNode) -> None:
@@ -81,19 +88,19 @@ class FaultInjector:
         while True:
             await node.down.wait()
             await asyncio.sleep(max(0.001, random() * self._parameters.restart_s))
-            if node.failure is not None or node.disk.pretends:
-                # After a disk failure the whole machine restarts: after a failed fsync the page
-                # cache has data that is not on disk.
+            if node.failure is not None or node.disk.has_failed_fsync:
+                # A disk failure reboots the whole machine, because after a failed fsync the page
+                # cache contains data that is not on disk.
                 node.disk.heal()
                 node.before_power_loss()
                 node.disk.crash(power=True)
                 node.after_crash(True)
-            self._findings.tell(f"{node.machine.name} starts")
+            self._findings.log_event(f"{node.machine.name} starts")
             node.start()
 
-    # -- which node -------------------------------------------------------------------------------
+    # -- choosing the node ------------------------------------------------------------------------
 
-    def _victim(self, fault: Fault, random: Callable[[], float]) -> BrokerNode:
+    def _choose_node(self, fault: Fault, random: Callable[[], float]) -> BrokerNode:
         image, nodes = self._metadata.image, list(self._nodes)
         found = NO_LEADER
         partitions = [(topic.name, p) for topic, _, p in image.partitions()]
@@ -113,7 +120,7 @@ class FaultInjector:
             found = nodes[int(random() * len(nodes))]
         return self._nodes[found]
 
-    # -- which fault ------------------------------------------------------------------------------
+    # -- injecting the fault ----------------------------------------------------------------------
 
     async def _inject(self, fault: Fault) -> None:
         random = Random(f"{self._loop.seed}/fault {fault.number}").random
@@ -121,18 +128,18 @@ class FaultInjector:
             await self.aim(random)
         self._active += 1
         if fault.kind in self.workload_faults:
-            self._findings.tell(f"{fault.kind} (fault {fault.number})")
+            self._findings.log_event(f"{fault.kind} (fault {fault.number})")
             await self.workload_faults[fault.kind](random)
         else:
-            await self._strike(fault, random)
+            await self._inject_into_node(fault, random)
         self._active -= 1
         self._last_ended_s = self._loop.now
 
-    async def _strike(self, fault: Fault, random: Callable[[], float]) -> None:
-        node = self._victim(fault, random)
+    async def _inject_into_node(self, fault: Fault, random: Callable[[], float]) -> None:
+        node = self._choose_node(fault, random)
         machine, kind = node.machine.name, fault.kind
         self._loop.note("strikes", kind, machine)
-        self._findings.tell(f"{kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)")
+        self._findings.log_event(f"{kind} of {machine} (fault {fault.number}, {fault.for_s:.2f} s)")
         strike: dict[str, Callable[[], Awaitable[None]]] = {
             "pause": lambda: self._while_paused(node, fault.for_s),
             "cut": lambda: self._while_cut(self._one_link(machine, random), fault, random),
@@ -157,7 +164,7 @@ class FaultInjector:
                 await asyncio.sleep(max(0.001, random() * fault.draw * 0.2))
         elif kind.endswith("at an operation"):
             operation = 1 + int(random() * _OPERATIONS_MAX)
-            moment = _MOMENTS[int(random() * len(_MOMENTS))]
+            moment = _CRASH_TIMINGS[int(random() * len(_CRASH_TIMINGS))]
             node.disk.crash_at(operation, power=kind.startswith("power"), moment=moment)
         elif kind == "clean stop":
             node.stop()
@@ -165,13 +172,15 @@ class FaultInjector:
             for other in self._others(machine):
                 self._loop.network.reset(machine, other)
         elif kind.startswith("failing"):
-            node.is_excused = True
+            node.had_disk_fault = True
             node.disk.fail(kind.removeprefix("failing "), LOG_DIR, error=errno.EIO)
         else:
             assert kind == "wall jump", kind
             node.machine.wall_offset_s += (random() - 0.5) * 7_200
 
     def _others(self, machine: str) -> list[str]:
+        if self.clients_are_peers:
+            return self.clients
         return [n.machine.name for n in self._nodes.values() if n.machine.name != machine]
 
     def _one_link(self, machine: str, random: Callable[[], float]) -> list[Pair]:
@@ -186,7 +195,7 @@ class FaultInjector:
         return [(machine, client) if random() < 0.5 else (client, machine)]
 
     def _around(self, machine: str) -> list[Pair]:
-        """Links to all other nodes; clients still reach it."""
+        """Return the links from `machine` to all other nodes. Links to clients are not included."""
         return [(machine, other) for other in self._others(machine)]
 
     def _split(self, random: Callable[[], float]) -> list[Pair]:
@@ -236,13 +245,15 @@ class FaultInjector:
     async def _while_full(
         self, node: BrokerNode, fault: Fault, random: Callable[[], float]
     ) -> None:
-        node.is_excused = True
+        node.had_disk_fault = True
         node.disk.capacity = node.disk.used + int(random() * 2_000)
         await asyncio.sleep(fault.for_s)
         node.disk.capacity = _MANY_BYTES
 
     async def _while_refusing(self, for_s: float) -> None:
-        """Whatever coordinators write is too large for their topics."""
+        """Make the internal topics reject every coordinator write as too large for `for_s`
+        seconds.
+        """
         rules = {
             id(partition.rules): partition.rules
             for node in self._nodes.values()
@@ -257,7 +268,10 @@ class FaultInjector:
             each.max_message_bytes = usual[key]
 
     async def _while_slow_disk(self, node: BrokerNode, for_s: float) -> None:
-        """Overlapping faults do not add up: one fsync would take longer than the scenario."""
+        """Slow down the node's fsync calls for `for_s` seconds.
+
+        Overlapping faults do not multiply, because one fsync could then outlast the scenario.
+        """
         slow = self._slow_disks
         slow[node] += 1
         if slow[node] == 1:

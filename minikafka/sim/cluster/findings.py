@@ -1,7 +1,7 @@
-"""What the checkers find: violated guarantees, and which situations have occurred.
+"""The results of the checkers: the violated guarantees and the situations that occurred.
 
-Without a violation a run proves something only if difficult situations have occurred. `BRANCHES`
-are those that must occur in a larger number of seeds.
+A run without violations is meaningful only if difficult situations occurred in it. `BRANCHES` lists
+the situations that a large number of seeds must reach.
 """
 
 from collections.abc import Callable, Sequence
@@ -52,42 +52,45 @@ BRANCHES: Final = (
     "group rebalanced",
     "consumer sent to a follower",
 )
-_TOLD_MAX: Final = 200
+_VIOLATIONS_MAX: Final = 200
 
 
 class Findings:
-    """The findings of one seed. `story` has (seconds, sentence) for every notable event."""
+    """The violations and branch counts of one seed.
+
+    `timeline` has a (seconds, description) pair for each notable event.
+    """
 
     def __init__(
         self, note: Callable[..., None], now: Callable[[], float], branches: Sequence[str]
     ) -> None:
         self.on_violation: Callable[[], None] = lambda: None
         self._branches = frozenset(branches)
-        self.story: list[tuple[float, str]] = []
+        self.timeline: list[tuple[float, str]] = []
         self._now = now
         self.violations: list[str] = []
         self.reached: dict[str, int] = {}
         self._note = note
 
-    def violate(self, checker: str, sentence: str) -> None:
-        """Report a violated guarantee; only the first ones are kept."""
-        self._note("violation", checker, sentence)
-        self.tell(f"VIOLATION {checker}: {sentence}")
-        if len(self.violations) < _TOLD_MAX:
-            self.violations.append(f"{checker}: {sentence}")
+    def violate(self, checker: str, message: str) -> None:
+        """Report a violated guarantee. Only the first 200 violations are kept."""
+        self._note("violation", checker, message)
+        self.log_event(f"VIOLATION {checker}: {message}")
+        if len(self.violations) < _VIOLATIONS_MAX:
+            self.violations.append(f"{checker}: {message}")
         self.on_violation()
 
-    def require(self, holds: bool, checker: str, sentence: str) -> None:
-        """`violate` unless it holds."""
+    def require(self, holds: bool, checker: str, message: str) -> None:
+        """Report a violation unless `holds` is true."""
         if not holds:
-            self.violate(checker, sentence)
+            self.violate(checker, message)
 
-    def tell(self, sentence: str) -> None:
-        """Add a sentence to the story."""
-        self.story.append((self._now(), sentence))
+    def log_event(self, message: str) -> None:
+        """Add an event to the timeline that `--timeline` prints."""
+        self.timeline.append((self._now(), message))
 
     def reach(self, branch: str) -> None:
-        """Count an occurrence of one of the branches."""
+        """Count an occurrence of the situation named `branch`."""
         assert branch in self._branches, branch
         self._note("reached", branch)
         self.reached[branch] = self.reached.get(branch, 0) + 1

@@ -1,5 +1,6 @@
-"""Checks every change of the committed metadata: who is elected leader, who joins an ISR."""
+"""Checks the leader elections and ISR changes in the committed metadata."""
 
+from minikafka.protocol.types import TopicPartition
 from minikafka.server.metadata.delta import MetadataDelta
 from minikafka.server.metadata.image import NO_LEADER, MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
@@ -7,13 +8,13 @@ from minikafka.sim.cluster.metadata_checker import MetadataChecker
 from minikafka.sim.cluster.partition_checker import PartitionChecker
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
 
-_Name = tuple[str, int]
-
 _FROM_THE_ISR = "leaders come from the ISR"
 
 
 class MetadataChangeChecker:
-    """Compares partitions and brokers before and after each committed batch."""
+    """Compares the state of partitions and brokers before and after each committed metadata
+    batch.
+    """
 
     def __init__(
         self,
@@ -22,10 +23,10 @@ class MetadataChangeChecker:
         unclean_shutdowns: UncleanShutdowns,
         findings: Findings,
     ) -> None:
-        self._truth = partitions
+        self._partition_checker = partitions
         self._unclean_shutdowns = unclean_shutdowns
         self._findings = findings
-        self._partitions: dict[_Name, PartitionImage] = {}
+        self._partitions: dict[TopicPartition, PartitionImage] = {}
         self._fenced: dict[int, tuple[int, bool, bool]] = {}
         metadata.after.append(self._replayed)
 
@@ -34,13 +35,13 @@ class MetadataChangeChecker:
             self._findings.reach("topic deleted")
             for key in [key for key in self._partitions if key[0] == name]:
                 del self._partitions[key]
-        for place in sorted(delta.changed_partitions):
-            after = image.partition(*place)
-            before = self._partitions.get(place)
+        for topic_partition in sorted(delta.changed_partitions):
+            after = image.partition(*topic_partition)
+            before = self._partitions.get(topic_partition)
             if after is not None:
-                self._partitions[place] = after
+                self._partitions[topic_partition] = after
                 if before is not None and before is not after:
-                    self._changed(image, place, before, after)
+                    self._changed(image, topic_partition, before, after)
         for broker_id in sorted(delta.changed_brokers):
             self._broker_changed(image, broker_id)
 
@@ -52,7 +53,7 @@ class MetadataChangeChecker:
         before = self._fenced.get(broker_id)
         self._fenced[broker_id] = now
         if before is None or before[1] != now[1]:
-            self._findings.tell(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
+            self._findings.log_event(f"broker {broker_id} is {'fenced' if now[1] else 'unfenced'}")
         if before is None:
             return
         if before[0] != now[0] and not before[2]:
@@ -61,13 +62,17 @@ class MetadataChangeChecker:
             self._findings.reach("broker fenced")
         if now[2] and not before[2]:
             self._findings.reach("controlled shutdown")
-            self._findings.tell(f"broker {broker_id} is about to stop")
+            self._findings.log_event(f"broker {broker_id} begins a controlled shutdown")
 
     def _changed(
-        self, image: MetadataImage, name: _Name, before: PartitionImage, after: PartitionImage
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        before: PartitionImage,
+        after: PartitionImage,
     ) -> None:
         reach = self._findings.reach
-        self._findings.tell(f"{name[0]}-{name[1]}: {_difference(before, after)}")
+        self._findings.log_event(f"{name[0]}-{name[1]}: {_difference(before, after)}")
         self._unclean_shutdowns.check_partition((image.topics[name[0]].topic_id, name[1]), after)
         if len(after.isr) < len(before.isr):
             reach("ISR shrunk")
@@ -79,13 +84,17 @@ class MetadataChangeChecker:
         if ends:
             given_up = set(before.adding_replicas) - set(after.replicas)
             reach("reassignment cancelled" if given_up else "reassignment completed")
-        # The AlterPartition that ends a reassignment sets the ISR, and may move the leader with it.
+        # The AlterPartition request that completes a reassignment sets the ISR, and may change the
+        # leader at the same time.
         reported = ends and before.leader != NO_LEADER and after.leader in after.isr
         if after.leader != NO_LEADER and (after.leader == before.leader or reported):
             self._joined(image, name, set(after.isr) - set(before.isr))
         if after.leader != NO_LEADER and after.leader not in after.isr:
-            sentence = f"{after.leader} leads {name[0]}-{name[1]}, the ISR is {after.isr}"
-            self._findings.violate(_FROM_THE_ISR, sentence)
+            message = (
+                f"broker {after.leader} leads {name[0]}-{name[1]}, but is not in the ISR "
+                f"{after.isr}"
+            )
+            self._findings.violate(_FROM_THE_ISR, message)
         if after.leader == before.leader:
             return
         if after.leader == NO_LEADER:
@@ -99,26 +108,33 @@ class MetadataChangeChecker:
         if after.leader not in (*before.isr, *before.elr) and not reported:
             self._elected_from_outside(image, name, before, after)
 
-    def _joined(self, image: MetadataImage, name: _Name, members: set[int]) -> None:
+    def _joined(self, image: MetadataImage, name: TopicPartition, members: set[int]) -> None:
         key = (image.topics[name[0]].topic_id, name[1])
         for member in sorted(members):
-            self._truth.joined(key, f"{name[0]}-{name[1]}", member)
+            self._partition_checker.joined(key, f"{name[0]}-{name[1]}", member)
 
     def _elected_from_outside(
-        self, image: MetadataImage, name: _Name, before: PartitionImage, after: PartitionImage
+        self,
+        image: MetadataImage,
+        name: TopicPartition,
+        before: PartitionImage,
+        after: PartitionImage,
     ) -> None:
-        """The new leader was in neither ISR nor ELR."""
+        """Check the election of a leader that was in neither the ISR nor the ELR."""
         may = image.topic_configs(name[0]).get("unclean.leader.election.enable") == "true"
         last_known = after.leader in before.last_known_elr and not (before.isr or after.elr)
         key = (image.topics[name[0]].topic_id, name[1])
         if may:
             self._findings.reach("unclean election")
-            self._truth.taken_over(key, f"{name[0]}-{name[1]}", after.leader)
+            self._partition_checker.elected_uncleanly(key, f"{name[0]}-{name[1]}", after.leader)
         elif last_known:
             self._findings.reach("last known leader elected")
         else:
-            sentence = f"{after.leader} leads {name[0]}-{name[1]}, it was not in {before}"
-            self._findings.violate(_FROM_THE_ISR, sentence)
+            message = (
+                f"broker {after.leader} was elected leader of {name[0]}-{name[1]}, but was in "
+                f"neither the ISR nor the ELR of {before}"
+            )
+            self._findings.violate(_FROM_THE_ISR, message)
 
 
 def _difference(before: PartitionImage, after: PartitionImage) -> str:

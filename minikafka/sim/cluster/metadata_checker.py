@@ -1,9 +1,11 @@
-"""Checks the metadata log: one leader per epoch, the same committed records everywhere and for
-ever, durable on a majority.
+"""Checks the safety of the metadata log.
 
-When a node moves its high watermark, the records below are read from its disk and compared with
-those of the first node that committed them. They are replayed into an image that the other checkers
-use.
+Each epoch has one leader. Committed records are the same on all nodes, never change, and are
+durable on a majority of the voters.
+
+When a node advances its high watermark, the checker reads the newly committed records from that
+node's disk and compares them with those of the first node that committed them. The checker also
+replays the records into a metadata image that the other checkers use.
 """
 
 import zlib
@@ -32,17 +34,18 @@ OnReplayed = Callable[[MetadataImage, MetadataDelta], None]
 TopicIdPartition = tuple[UUID, int]
 
 
-class _Known(NamedTuple):
+class _CommittedBatch(NamedTuple):
     next_offset: int
     epoch: int
     checksum: int
 
 
 class MetadataChecker:
-    """`image` is the committed metadata, `end_offset` where it ends, and `committed_at_start`
-    where it ended when the process of each node began.
+    """Checks the metadata log and maintains an image of the committed metadata.
 
-    The functions in `before` and `after` are called before and after each batch is replayed.
+    `end_offset` is the end of the committed log. `committed_at_start` maps each node to the value
+    of `end_offset` when the node's current process started. The callbacks in `before` and `after`
+    run before and after each batch is replayed into `image`.
     """
 
     def __init__(self, nodes: dict[int, BrokerNode], voters: list[int], findings: Findings) -> None:
@@ -56,81 +59,99 @@ class MetadataChecker:
         self._nodes = nodes
         self._voters = voters
         self._findings = findings
-        self._batches: dict[int, _Known] = {}
-        # By epoch: the largest high watermark of a node that was in it.
+        self._batches: dict[int, _CommittedBatch] = {}
+        # This maps each epoch to the largest high watermark that any node had in that epoch.
         self._committed_in: dict[int, int] = {}
         self._readers: dict[int, LogReader] = {}
 
     def leads(self, node_id: int, epoch: int, log_end_offset: int) -> None:
-        """A node has become leader of the quorum, with this log."""
+        """Check that a new quorum leader is unique in its epoch and has all committed records."""
         first = self.leaders.setdefault(epoch, node_id)
         if first != node_id:
-            sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
-            self._findings.violate("one leader per epoch", sentence)
-        # A node that was paused during its election may become leader after its successors have.
+            message = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
+            self._findings.violate("one leader per epoch", message)
+        # Only earlier epochs count, because a node that was paused during its election may become
+        # leader after its successors.
         end = max((end for of, end in self._committed_in.items() if of < epoch), default=0)
-        sentence = f"node {node_id} has {log_end_offset}, committed before epoch {epoch} are {end}"
+        message = (
+            f"the log of node {node_id} ends at offset {log_end_offset}, but the high watermark "
+            f"was {end} before epoch {epoch}"
+        )
         self._findings.require(
-            log_end_offset >= end, "who leads has all that is committed", sentence
+            log_end_offset >= end, "the quorum leader has all committed records", message
         )
 
     def leader_committed(self, epoch: int, end_offset: int) -> None:
-        """The leader of `epoch` has moved its high watermark. Its last record must be of that
-        epoch: older ones may still be overwritten, however many nodes have them (Raft §5.4.2).
+        """Require that the last batch that a leader commits belongs to the leader's epoch.
+
+        Batches of earlier epochs can still be overwritten, no matter how many nodes have them (Raft
+        §5.4.2).
         """
         last = next(
             (k for k in reversed(self._batches.values()) if k.next_offset == end_offset), None
         )
         if last is not None and last.epoch != epoch:
-            sentence = f"in epoch {epoch} up to {end_offset}, the last batch is of {last.epoch}"
-            self._findings.violate("a leader commits with an entry of its own", sentence)
+            message = (
+                f"the leader of epoch {epoch} committed up to offset {end_offset}, but the last "
+                f"committed batch is from epoch {last.epoch}"
+            )
+            self._findings.violate(
+                "a quorum leader commits only with a record of its epoch", message
+            )
 
-    def began(self, node_id: int) -> None:
-        """A process has started: read its log from the beginning."""
+    def process_started(self, node_id: int) -> None:
+        """Start reading a node's log from the beginning, because a new process has started
+        there.
+        """
         self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)
 
     def committed(self, node_id: int, end_offset: int, epoch: int) -> None:
-        """A node in `epoch` has moved its high watermark to `end_offset`."""
+        """Check the batches that a node has committed by advancing its high watermark to
+        `end_offset`.
+        """
         self._committed_in[epoch] = max(self._committed_in.get(epoch, 0), end_offset)
         reader = self._readers[node_id]
         for batch in reader.below(end_offset):
             header = batch.header
-            found = _Known(
+            found = _CommittedBatch(
                 header.next_offset, header.partition_leader_epoch, zlib.crc32(batch.data)
             )
             known = self._batches.get(header.base_offset)
             if known is None and header.base_offset == self.end_offset:
                 self._commit(node_id, batch, found)
             elif known != found:
-                sentence = (
-                    f"node {node_id} has committed another batch at offset {header.base_offset} "
-                    f"of the metadata log ({found}, elsewhere {known})"
+                message = (
+                    f"node {node_id} committed a different batch at offset {header.base_offset} "
+                    f"of the metadata log ({found}, but other nodes have {known})"
                 )
-                self._findings.violate("committed metadata never diverges", sentence)
+                self._findings.violate("committed metadata never diverges", message)
 
     def broker_epoch(self, broker_id: int) -> int:
-        """The epoch of the broker's registration, -1 without one."""
+        """Return the epoch of the broker's registration, or -1 if it is not registered."""
         broker = self.image.brokers.get(broker_id)
         return -1 if broker is None else broker.epoch
 
-    def _commit(self, node_id: int, batch: Batch, known: _Known) -> None:
+    def _commit(self, node_id: int, batch: Batch, known: _CommittedBatch) -> None:
         self._batches[batch.header.base_offset] = known
         self.end_offset = known.next_offset
-        safe = [voter for voter in self._voters if self._surely_has(voter, batch)]
+        safe = [voter for voter in self._voters if self._is_durable_on(voter, batch)]
         if len(safe) * 2 <= len(self._voters):
-            sentence = (
-                f"node {node_id} says that offset {known.next_offset - 1} is committed, and a loss "
-                f"of power leaves it on {safe} alone"
+            message = (
+                f"node {node_id} committed offset {known.next_offset - 1}, but the record is "
+                f"durable only on voters {safe}"
             )
-            self._findings.violate("committed metadata is durable", sentence)
+            self._findings.violate("committed metadata is durable", message)
         try:
             self._replay(batch)
         except AssertionError as error:
-            sentence = f"node {node_id} has committed offset {known.next_offset - 1}: {error}"
-            self._findings.violate("what is committed fits what was committed before", sentence)
+            message = (
+                f"node {node_id} committed offset {known.next_offset - 1}, which cannot be "
+                f"replayed: {error}"
+            )
+            self._findings.violate("committed metadata is consistent with earlier records", message)
 
-    def _surely_has(self, voter: int, batch: Batch) -> bool:
+    def _is_durable_on(self, voter: int, batch: Batch) -> bool:
         disk = self._nodes[voter].disk
         if holds(disk, DIRECTORY, batch, surely=True):
             return True
@@ -143,7 +164,7 @@ class MetadataChecker:
         for call in self.before:
             call(self.image)
         header = batch.header
-        place = {
+        batch_fields = {
             "last_offset": header.last_offset,
             "epoch": header.partition_leader_epoch,
             "wall_ms": header.max_timestamp,
@@ -159,9 +180,9 @@ class MetadataChecker:
                     version = message.kraft_version
                 elif isinstance(message, VotersRecord):
                     self._voters = list(voter_set_of(message).ids)
-            self._loader.skip_control_batch(**place, kraft_version=version)
+            self._loader.skip_control_batch(**batch_fields, kraft_version=version)
         else:
             decoded = [decode_record(record.value or b"")[0] for record in records]
-            self._loader.replay_batch(decoded, **place, delta=delta)
+            self._loader.replay_batch(decoded, **batch_fields, delta=delta)
         for follow in self.after:
             follow(self.image, delta)

@@ -1,9 +1,12 @@
-"""Checks partitions: committed records are the same on all replicas for ever, and the ISR has them.
+"""Checks that committed records are identical on all replicas, never change, and are on the whole
+ISR.
 
-When a node moves its high watermark, the batches below are read from its disk. The first node to
-commit a batch defines its content, and at that moment every member of the ISR must have it.
-`unclean_shutdowns` says which committed records Kafka may lose, at the moment when that becomes
-possible and never in hindsight.
+When a node advances its high watermark, the checker reads the newly committed batches from that
+node's disk. The first node to commit a batch defines its content, and at that moment every ISR
+member must have the batch.
+
+`unclean_shutdowns` reports which committed records Kafka may lose. It does so at the moment when
+the loss becomes possible, never in hindsight.
 """
 
 from collections.abc import Callable
@@ -13,17 +16,20 @@ from minikafka.records.batch import BatchHeader
 from minikafka.records.record import decode_records
 from minikafka.server.metadata.image import MetadataImage, PartitionImage
 from minikafka.sim.cluster.findings import Findings
-from minikafka.sim.cluster.log_files import Batch, LogReader, holds, log_end, surely_has_identity
+from minikafka.sim.cluster.log_files import Batch, LogReader, has_durable_topic_id, holds, log_end
 from minikafka.sim.cluster.metadata_checker import MetadataChecker, TopicIdPartition
 from minikafka.sim.cluster.unclean_shutdowns import UncleanShutdowns
-from minikafka.sim.node import LOG_DIR, BrokerNode
+from minikafka.sim.disk import SimDisk
+from minikafka.sim.node import BrokerNode
 
 _ALL: Final = 1 << 62
 _AGREE: Final = "replicas agree below the high watermark"
 
 
-class _Known(NamedTuple):
-    """A committed batch; `at_risk` means that Kafka may lose it."""
+class _CommittedBatch(NamedTuple):
+    """A committed batch. `at_risk` means that Kafka may lose the batch without breaking a
+    guarantee.
+    """
 
     next_offset: int
     epoch: int
@@ -33,14 +39,20 @@ class _Known(NamedTuple):
 
 
 class CommittedLog:
-    """The committed records of one partition: `batches` by base offset, `values` by offset, and the
-    largest high watermark of any node by leader epoch. `risk_epoch` is the last leader epoch in
-    which records may have been lost, -1 if none. Below `deleted_end` a leader has deleted all."""
+    """The committed records of one partition.
+
+    Attributes:
+        batches: The committed batches by base offset.
+        values: The record values by offset.
+        high_watermarks: The largest high watermark of any node in each leader epoch.
+        risk_epoch: The last leader epoch in which records may have been lost, or -1.
+        deleted_end: The offset below which a leader has deleted all records.
+    """
 
     __slots__ = ("batches", "deleted_end", "end_offset", "high_watermarks", "risk_epoch", "values")
 
     def __init__(self) -> None:
-        self.batches: dict[int, _Known] = {}
+        self.batches: dict[int, _CommittedBatch] = {}
         self.values: dict[int, bytes] = {}
         self.high_watermarks: dict[int, int] = {}
         self.end_offset = 0
@@ -49,12 +61,14 @@ class CommittedLog:
 
     @property
     def was_at_risk(self) -> bool:
-        """Whether any records may have been lost so far."""
+        """Whether the partition may have lost committed records at any time so far."""
         return self.risk_epoch >= 0
 
-    def may_have_come_back(self, offset: int) -> bool:
-        """Whether the record may have been truncated after a loss of power and restored by the next
-        one: a truncation is not flushed."""
+    def may_have_been_restored(self, offset: int) -> bool:
+        """Return whether a second power loss may have restored the record after its truncation.
+
+        This can happen because a truncation is not flushed.
+        """
         for base, known in self.batches.items():
             if base <= offset < known.next_offset:
                 return known.epoch <= self.risk_epoch
@@ -62,13 +76,13 @@ class CommittedLog:
 
     @property
     def safe_end(self) -> int:
-        """The offset up to which no record may be lost."""
+        """The offset below which no record may be lost."""
         return max((k.next_offset for k in self.batches.values() if not k.at_risk), default=0)
 
     def put(self, batch: Batch, values: tuple[tuple[int, bytes], ...]) -> None:
-        """Append a batch; `values` are (offset, value) of its records."""
+        """Add a committed batch. `values` has an (offset, value) pair for each of its records."""
         header = batch.header
-        known = _Known(
+        known = _CommittedBatch(
             header.next_offset, header.partition_leader_epoch, header.crc, values, at_risk=False
         )
         self.batches[header.base_offset] = known
@@ -76,10 +90,12 @@ class CommittedLog:
         self.end_offset = max(self.end_offset, known.next_offset)
 
     def at_risk(self, offset: int, leader_epoch: int) -> list[tuple[int, bytes]]:
-        """Mark all records from `offset` on as at risk; (offset, value) of those that were not."""
+        """Mark the records from `offset` on as at risk, and return the newly marked (offset, value)
+        pairs.
+        """
         lost: list[tuple[int, bytes]] = []
         self.risk_epoch = max(self.risk_epoch, leader_epoch)
-        self.deleted_end = min(self.deleted_end, offset)  # a leader may overwrite from there
+        self.deleted_end = min(self.deleted_end, offset)  # A leader may overwrite these offsets.
         for base, known in self.batches.items():
             if known.next_offset > offset and not known.at_risk:
                 self.batches[base] = known._replace(at_risk=True)
@@ -87,7 +103,10 @@ class CommittedLog:
         return lost
 
     def forget(self, base_offset: int, next_offset: int) -> bool:
-        """Remove batches that were overwritten; False if one of them was not at risk."""
+        """Remove the batches in an overwritten offset range.
+
+        Return False, and remove nothing, if any of these batches is not at risk.
+        """
         ending = [
             base
             for base, known in self.batches.items()
@@ -103,10 +122,13 @@ class CommittedLog:
 
 
 class PartitionChecker:
-    """`lost` has the records that Kafka may have lost, with their offsets: a producer may have sent
-    the same value again, and at its new offset it must not be lost.
+    """Tracks the committed records of all partitions and checks each replica against them.
 
-    The functions in `on_commit` get the partition's name and each batch when it is first committed.
+    `lost` contains the records that Kafka may have lost. Each entry includes the offset, because a
+    producer may have sent the same value again and the new copy must not be lost.
+
+    The callbacks in `on_commit` receive the partition name and the batch when a batch is first
+    committed.
     """
 
     def __init__(
@@ -127,31 +149,37 @@ class PartitionChecker:
         self._readers: dict[tuple[int, TopicIdPartition], LogReader] = {}
 
     def log(self, key: TopicIdPartition) -> CommittedLog:
-        """The committed records of a partition."""
+        """Return the committed records of a partition."""
         return self.logs.get(key) or self.logs.setdefault(key, CommittedLog())
 
+    def _files(self, node_id: int, name: str) -> tuple[SimDisk, str]:
+        node = self._nodes[node_id]
+        return node.disk, node.partition_dir(name)
+
     def leads(self, node_id: int, key: TopicIdPartition, name: str, epoch: int) -> None:
-        """A node has become leader of a partition."""
+        """Check that a node which has become partition leader is the only leader in its epoch."""
         first = self.leaders.setdefault((key, epoch), node_id)
         if first != node_id:
-            sentence = f"nodes {first} and {node_id} both lead epoch {epoch} of {name}"
-            self._findings.violate("one leader per epoch", sentence)
+            message = f"nodes {first} and {node_id} both lead epoch {epoch} of {name}"
+            self._findings.violate("one leader per epoch", message)
         reader = self._readers.get((node_id, key))
         if reader is not None:
-            reader.rewind(0)  # now check all of its log below the high watermark
+            reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
-    def began(self, node_id: int) -> None:
-        """A process has started: read its logs from the beginning."""
+    def process_started(self, node_id: int) -> None:
+        """Start reading a node's logs from the beginning, because a new process has started
+        there.
+        """
         for node_and_key in [found for found in self._readers if found[0] == node_id]:
             del self._readers[node_and_key]
 
     def deleted(self, key: TopicIdPartition, log_start_offset: int) -> None:
-        """A leader has deleted the records below `log_start_offset`."""
+        """Record that a leader has deleted the records below `log_start_offset`."""
         log = self.log(key)
         log.deleted_end = max(log.deleted_end, log_start_offset)
 
     def cut(self, node_id: int, key: TopicIdPartition, log_end_offset: int) -> None:
-        """A node has truncated its log."""
+        """Record that a node has truncated its log to `log_end_offset`."""
         reader = self._readers.get((node_id, key))
         if reader is not None and reader.next_offset > log_end_offset:
             reader.rewind(log_end_offset)
@@ -159,17 +187,19 @@ class PartitionChecker:
     def committed(
         self, node_id: int, key: TopicIdPartition, name: str, high_watermark: int, epoch: int
     ) -> None:
-        """A node has moved its high watermark in leader epoch `epoch`."""
+        """Check the batches that a node has committed by advancing its high watermark in
+        `epoch`.
+        """
         known = self.log(key).high_watermarks
         known[epoch] = max(known.get(epoch, 0), high_watermark)
         reader = self._readers.get((node_id, key))
         if reader is None:
-            reader = LogReader(self._nodes[node_id].disk, f"{LOG_DIR}/{name}")
+            reader = LogReader(*self._files(node_id, name))
             self._readers[node_id, key] = reader
         for batch in reader.below(high_watermark):
-            self._pass(node_id, key, name, batch, epoch)
+            self._check_batch(node_id, key, name, batch, epoch)
 
-    def _pass(
+    def _check_batch(
         self, node_id: int, key: TopicIdPartition, name: str, batch: Batch, epoch: int
     ) -> None:
         header, log = batch.header, self.log(key)
@@ -177,8 +207,8 @@ class PartitionChecker:
         if known is not None and known[:3] == _identity(header):
             return
         if header.next_offset <= log.deleted_end:
-            # Below the leader's log start the leader has no epochs to compare, so a follower may
-            # keep diverging batches, as in Kafka. Nobody can read them.
+            # The leader has no epochs to compare below its log start offset, so a follower may keep
+            # diverging batches there, as in Kafka. No client can read those batches.
             return
         if (
             known is not None
@@ -186,12 +216,13 @@ class PartitionChecker:
             and header.partition_leader_epoch < known.epoch
             and self._unclean_shutdowns.has_ever_lost_power(node_id)
         ):
-            # The producer has sent the batch again to the next leader, at the same offset; then a
-            # loss of power has undone the truncation of the first one. They differ in leader epoch
-            # only, which the CRC does not cover.
+            # The producer sent the batch again to the next leader, which stored it at the same
+            # offset. Then a power loss undid the truncation of the first copy. The two copies
+            # differ only in the leader epoch, which the CRC does not cover.
             return
         if name.startswith("__") and header.base_offset < log.end_offset:
-            return  # compacted: checked by the responses of the coordinators
+            # Internal topics are compacted, so the coordinators' responses are checked instead.
+            return
         values = tuple(
             (record.offset, record.value or b"")
             for record in ([] if header.is_control else decode_records(batch.data))
@@ -202,13 +233,15 @@ class PartitionChecker:
             if epoch < max(log.high_watermarks) and self.lost.issuperset(
                 (key, *record) for record in values
             ):
-                return  # a paused follower: it learned this high watermark before the loss
-            sentence = (
-                f"node {node_id} has committed another batch at {name} offset "
+                # This is a paused follower that learned its high watermark before the records were
+                # lost.
+                return
+            message = (
+                f"node {node_id} committed a different batch at {name} offset "
                 f"{header.base_offset} (epoch {header.partition_leader_epoch}, "
-                f"elsewhere {None if known is None else known.epoch})"
+                f"but other nodes have epoch {None if known is None else known.epoch})"
             )
-            self._findings.violate(_AGREE, sentence)
+            self._findings.violate(_AGREE, message)
             return
         self.lost.difference_update((key, *record) for record in values)
         log.put(batch, values)
@@ -216,13 +249,13 @@ class PartitionChecker:
             notify(name, batch)
         image = partition_image(self._metadata.image, key)
         if image is not None and image.leader_epoch > epoch and log.was_at_risk:
-            # Committed by a leader that an unclean election has replaced without its knowledge.
+            # The committing leader does not know yet that an unclean election has replaced it.
             lost = log.at_risk(header.base_offset, image.leader_epoch)
             self.lost.update((key, *record) for record in lost)
         elif image is not None:
-            self._require_holders(node_id, name, key, batch, image)
+            self._require_isr_has_batch(node_id, name, key, batch, image)
 
-    def _require_holders(
+    def _require_isr_has_batch(
         self, node_id: int, name: str, key: TopicIdPartition, batch: Batch, image: PartitionImage
     ) -> None:
         topic = self._metadata.image.topics_by_id[key[0]]
@@ -230,55 +263,68 @@ class PartitionChecker:
         durable = configs.get("flush.messages") == "1"
         for member in image.isr:
             if not durable and self._unclean_shutdowns.has_died(member):
-                continue  # it leaves the ISR before it is back
-            disk, directory = self._nodes[member].disk, f"{LOG_DIR}/{name}"
+                continue  # The broker will leave the ISR before it serves again.
+            disk, directory = self._files(member, name)
             if holds(disk, directory, batch, surely=durable) and (
-                not durable or surely_has_identity(disk, directory)
+                not durable or has_durable_topic_id(disk, directory)
             ):
                 continue
-            sentence = (
-                f"node {node_id} has committed {name} up to {batch.header.next_offset}, and "
-                f"{member} of the ISR {image.isr} does not {'surely ' if durable else ''}hold it"
+            message = (
+                f"node {node_id} committed {name} up to offset {batch.header.next_offset}, but "
+                f"broker {member} of the ISR {image.isr} has not "
+                f"{'flushed' if durable else 'stored'} the last batch"
             )
-            self._findings.violate("the ISR holds what is committed", sentence)
+            self._findings.violate("every ISR member has all committed records", message)
         least = min(int(configs.get("min.insync.replicas", "1")), len(image.replicas))
         if 1 < least > len(image.isr) and not self.log(key).was_at_risk:
-            self._require_company(name, batch, image)
+            self._require_second_copy(name, batch, image)
 
-    def _require_company(self, name: str, batch: Batch, image: PartitionImage) -> None:
-        """The ISR is below min.insync.replicas. What is committed now must have been replicated
-        before, so a second replica has it, unless that one has lost power.
+    def _require_second_copy(self, name: str, batch: Batch, image: PartitionImage) -> None:
+        """Require that a batch committed while the ISR is below min.insync.replicas has two copies.
 
-        With min.insync.replicas=1 the last member may commit alone; it may be fenced a moment
-        later, so that the ISR is empty here.
+        Such a batch must have been replicated before the ISR shrank, so a second replica has it
+        unless that replica has lost power.
+
+        The check does not apply with min.insync.replicas=1. There the last ISR member may commit
+        alone and be fenced a moment later, which leaves the ISR empty.
         """
         holders = [
             broker
             for broker in image.replicas
             if self._unclean_shutdowns.has_lost_power(broker)
-            or holds(self._nodes[broker].disk, f"{LOG_DIR}/{name}", batch, surely=False)
+            or holds(*self._files(broker, name), batch, surely=False)
         ]
-        sentence = f"{name} offset {batch.header.base_offset}: {holders} of {image.replicas}"
+        message = (
+            f"offset {batch.header.base_offset} of {name} is committed, but only brokers "
+            f"{holders} of the replicas {image.replicas} have it"
+        )
         self._findings.require(
-            len(holders) > 1, "nobody commits alone below min.insync.replicas", sentence
+            len(holders) > 1, "no leader commits alone below min.insync.replicas", message
         )
 
     def joined(self, key: TopicIdPartition, name: str, member: int) -> None:
-        """A replica has joined the ISR."""
+        """Require that a replica which has joined the ISR has all committed records."""
         if self._unclean_shutdowns.has_died(member):
             return
         safe_end, end = (
             self.log(key).safe_end,
-            log_end(self._nodes[member].disk, f"{LOG_DIR}/{name}"),
+            log_end(*self._files(member, name)),
         )
-        sentence = f"{member} joins that of {name} with {end}, committed are {safe_end}"
-        self._findings.require(end >= safe_end, "the ISR holds what is committed", sentence)
+        message = (
+            f"broker {member} joined the ISR of {name} with log end offset {end}, but records up "
+            f"to offset {safe_end} are committed"
+        )
+        self._findings.require(
+            end >= safe_end, "every ISR member has all committed records", message
+        )
 
-    def taken_over(self, key: TopicIdPartition, name: str, leader: int) -> None:
-        """An unclean election: all records from the first difference between the new leader's log
-        and the committed one may be lost."""
+    def elected_uncleanly(self, key: TopicIdPartition, name: str, leader: int) -> None:
+        """Handle an unclean election by marking the records that the new leader may lose.
+
+        These are all records from the first difference between its log and the committed log.
+        """
         known, end = self.log(key).batches, 0
-        for header, _ in LogReader(self._nodes[leader].disk, f"{LOG_DIR}/{name}").below(_ALL):
+        for header, _ in LogReader(*self._files(leader, name)).below(_ALL):
             same = known.get(header.base_offset)
             if same is None or same[:3] != _identity(header):
                 break
@@ -286,7 +332,7 @@ class PartitionChecker:
         self.put_at_risk(key, end)
 
     def put_at_risk(self, key: TopicIdPartition, offset: int) -> None:
-        """Kafka may lose the partition's records from `offset` on."""
+        """Record that Kafka may lose the partition's records from `offset` on."""
         image = partition_image(self._metadata.image, key)
         lost = self.log(key).at_risk(offset, 0 if image is None else image.leader_epoch)
         if lost:
@@ -295,7 +341,9 @@ class PartitionChecker:
 
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:
-    """The first three fields of the batch's `_Known`."""
+    """Return the next offset, leader epoch and CRC, which are the first three fields of
+    `_CommittedBatch`.
+    """
     return header.next_offset, header.partition_leader_epoch, header.crc
 
 

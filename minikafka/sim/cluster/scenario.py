@@ -1,14 +1,16 @@
-"""One seed: a cluster of whole brokers, its clients, its faults, and the checks at the end.
+"""The `records` workload, which runs producers, consumers and admin clients on a cluster with
+faults.
 
-`metadata_checker`, `partition_checker`, `metadata_changes` and `client_history` check while it
-runs. After the last fault everything must work again within a time limit; then the content of the
-logs is compared with all responses that clients have had.
+`metadata_checker`, `partition_checker`, `metadata_changes` and `client_history` check the
+guarantees during the run. After the last fault, the cluster must recover within a time limit. The
+content of the logs is then compared with all responses that the clients received.
 """
 
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from minikafka.sim.cluster import single_broker
 from minikafka.sim.cluster.administrators import Administrator, Creator
 from minikafka.sim.cluster.client_history import ClientHistory
 from minikafka.sim.cluster.clients import (
@@ -31,16 +33,19 @@ _STAGGER_S: Final = 0.3
 
 
 class ClusterScenario:
-    """The SDK's producers, consumers and administrators on a cluster."""
+    """Runs the SDK's producers, consumers and admin clients on a simulated cluster."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, *, is_single_broker: bool = False) -> None:
         self._cluster = cluster
         self.history = ClientHistory(
             cluster.metadata.image, cluster.partitions, cluster.findings, cluster.loop.note
         )
+        self._single_broker = (
+            single_broker.SingleBroker(cluster, self.history) if is_single_broker else None
+        )
 
     async def run(self, schedule: list[Fault]) -> None:
-        """From the first start to the final checks."""
+        """Start the cluster and the clients, inject the faults, and run the final checks."""
         cluster, loop = self._cluster, self._cluster.loop
         applications = self._applications()
         cluster.connect([app.name for app in applications])
@@ -48,25 +53,31 @@ class ClusterScenario:
         early = loop.stream("early").random() < 0.2
         creating = self._start(self._make(Creator, "creator"))
         if not early:
-            await cluster.within(SETTLES_S, [creating], "the topics are not created")
-        storm = loop.create_task(cluster.fault_injector.run(schedule))
+            await cluster.within(SETTLES_S, [creating], "the topics have not been created")
+        injecting = loop.create_task(cluster.fault_injector.run(schedule))
         tasks = [self._start(app) for app in applications]
-        await storm
+        await injecting
         loop.note("calm")
         for app in applications:
             app.stop()
-        await cluster.within(SETTLES_S, [creating, *tasks], "clients cannot go on")
+        await cluster.within(SETTLES_S, [creating, *tasks], "some clients have not finished")
         await cluster.recover()
-        if not cluster.findings.violations:
+        if self._single_broker is not None:
+            self._single_broker.crash_before_final_check()
+            await cluster.until(SETTLES_S, cluster.who_is_down)
+        # Reading a broken cluster takes long and adds little. A single broker is quick to read.
+        if not cluster.findings.violations or self._single_broker is not None:
             last = loop.machine("last").start(self._compare)
             await cluster.within(SETTLES_S, [last], "the logs cannot be read")
 
     async def _compare(self) -> None:
         for plan in self._cluster.parameters.topics:
             found = await read_all(self._cluster.bootstrap, plan.name)
-            self.history.judge(plan.name, found)
+            self.history.check_final_state(plan.name, found)
         if self.history.offsets:
-            self.history.judge_offsets(_GROUP, await offsets_of(self._cluster.bootstrap, _GROUP))
+            self.history.check_final_offsets(
+                _GROUP, await offsets_of(self._cluster.bootstrap, _GROUP)
+            )
 
     def _applications(self) -> list[Application]:
         parameters = self._cluster.parameters
@@ -103,31 +114,48 @@ def run_cluster(
     *,
     topology: str | None = None,
     order: Order = "hosts",
-    faults: Sequence[str] = FAULTS,
+    faults: Sequence[str] | None = None,
+    durability: single_broker.Durability = "page-cache",
     keep: Sequence[int] | None = None,
     with_trace: bool = False,
     until_violated: bool = False,
     light: bool = False,
 ) -> ClusterOutcome:
-    """Run one cluster to its end; with `until_violated` to the first violation. `keep` has the
-    numbers of the faults that are injected, None for all. With `light` producers write little
-    between the faults."""
+    """Run one seed of the `records` workload and return its outcome.
+
+    Args:
+        topology: A key of `TOPOLOGIES`, or None to let the seed choose. "1" also enables the checks
+            and faults in `single_broker`.
+        faults: The kinds of faults that the seed chooses from, by default the topology's usual
+            kinds.
+        durability: Whether topics flush every record. It applies only to the topology "1".
+        keep: The numbers of the scheduled faults to inject, or None for all.
+        until_violated: Whether to stop at the first violation.
+        light: Whether producers write less between the faults.
+    """
+    is_single_broker = topology == single_broker.TOPOLOGY
+    if faults is None:
+        faults = single_broker.FAULTS if is_single_broker else FAULTS
     with simulation(f"cluster {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         parameters = random_parameters(loop.stream("climate").random, topology, faults)
+        if is_single_broker:
+            parameters = single_broker.adapt_parameters(parameters, durability)
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         if light:
-            parameters = _lightened(parameters, schedule)
+            parameters = _with_light_traffic(parameters, schedule)
         cluster = SimCluster(loop, parameters)
-        scenario = ClusterScenario(cluster)
+        scenario = ClusterScenario(cluster, is_single_broker=is_single_broker)
         cluster.play(scenario.run(schedule), until_violated=until_violated)
         history = scenario.history
         lost = sum(history.may_be_lost(*entry) for entry in history.acknowledged.items())
         return cluster.outcome(seed, schedule, len(history.acknowledged), lost)
 
 
-def _lightened(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
-    """Less traffic between the faults: fewer records, and fewer empty fetches of followers."""
+def _with_light_traffic(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
+    """Return parameters that cause fewer records and fewer empty follower fetches between
+    faults.
+    """
     settings, wait = dict(parameters.settings), "replica.fetch.wait.max.ms"
     wait_ms, lag_ms = int(settings[wait]), int(settings["replica.lag.time.max.ms"])
     settings[wait] = str(max(wait_ms, min(5 * wait_ms, 500, lag_ms // 3)))

@@ -1,10 +1,11 @@
-"""The faults of a seed, decided before the simulation starts: when, which, on which node, how long.
+"""The fault schedule of a seed: the kind, time, target and duration of each fault.
 
-So a failing seed can be run again without some of them (`--keep`, `--shrink`). Each fault has a
-random stream of its own, and the others stay the same when one is left out.
+The schedule is drawn before the simulation starts, so that a failing seed can be run again without
+some of its faults (`--keep`, `--shrink`). Each fault has a separate random stream, so leaving one
+out does not change the others.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
@@ -13,8 +14,10 @@ TARGETS: Final = ("any", "any", "controller", "leader", "follower", "coordinator
 
 
 class Fault(NamedTuple):
-    """`target` is a role; which node has it is looked up at `at_s`. `draw` in [0, 1) decides
-    details.
+    """A scheduled fault.
+
+    `target` is a role, which is resolved to a node at time `at_s`. `draw` is a random number in [0,
+    1) that decides the details of the fault.
     """
 
     number: int
@@ -31,7 +34,10 @@ class Fault(NamedTuple):
 def draw_schedule(
     random: Random, parameters: ClusterParameters, keep: Sequence[int] | None = None
 ) -> list[Fault]:
-    """Ordered by time; they may overlap. `keep` has the numbers of those wanted, None for all."""
+    """Draw the faults of a seed and return them in order of time. Faults may overlap.
+
+    `keep` lists the numbers of the faults to return, or is None for all.
+    """
     faults = []
     for number in range(parameters.fault_count + parameters.refusals):
         kind = "refused writes"
@@ -45,3 +51,22 @@ def draw_schedule(
         faults.append(Fault(number, kind, at_s, for_s, target, random()))
     kept = [fault for fault in faults if keep is None or fault.number in keep]
     return sorted(kept, key=lambda fault: fault.at_s)
+
+
+def shrink(numbers: Sequence[int], fails: Callable[[list[int]], bool]) -> list[int]:
+    """Return a subset of the fault `numbers` for which `fails` is still true.
+
+    The search tries to remove large groups of faults first, and then smaller groups.
+    """
+    kept = list(numbers)
+    size = len(kept)
+    while size >= 1:
+        start = 0
+        while start < len(kept):
+            rest = kept[:start] + kept[start + size :]
+            if fails(rest):
+                kept = rest
+            else:
+                start += size
+        size //= 2
+    return kept

@@ -1,5 +1,6 @@
-"""The nodes of a cluster, their settings, and their formatted directories, as `minikafka storage
-format` leaves them on each machine.
+"""Cluster layouts, and the creation of their nodes.
+
+Each node gets its settings and a directory that is formatted as by `minikafka storage format`.
 """
 
 from collections.abc import Sequence
@@ -19,12 +20,12 @@ from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import LOG_DIR, PORT, BrokerNode
 
 CONTROLLER_PORT: Final = PORT + 1
-LOGIN_PORT: Final = PORT + 2
+SASL_PORT: Final = PORT + 2
 _CONTROLLER_IDS_FROM: Final = 11
 
 
 class NodePlan(NamedTuple):
-    """A node, its machine and its roles."""
+    """The id, machine name and roles of a node."""
 
     node_id: int
     machine: str
@@ -33,7 +34,7 @@ class NodePlan(NamedTuple):
 
     @property
     def roles(self) -> str:
-        """As `process.roles`."""
+        """The value of `process.roles` for this node."""
         named = (("broker", self.is_broker), ("controller", self.is_controller))
         return ",".join(role for role, is_held in named if is_held)
 
@@ -42,7 +43,7 @@ def _combined(count: int) -> tuple[NodePlan, ...]:
     return tuple(NodePlan(number, f"b{number}", True, True) for number in range(1, count + 1))
 
 
-def _apart(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
+def _separate_roles(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
     return (
         *(
             NodePlan(_CONTROLLER_IDS_FROM + number, f"c{number + 1}", False, True)
@@ -54,13 +55,15 @@ def _apart(controllers: int, brokers: int) -> tuple[NodePlan, ...]:
 
 TOPOLOGIES: Final[dict[str, tuple[NodePlan, ...]]] = {
     "3": _combined(3),
-    "3+3": _apart(3, 3),
-    "1+3": _apart(1, 3),
+    "3+3": _separate_roles(3, 3),
+    "1+3": _separate_roles(1, 3),
     "5": _combined(5),
     "4": _combined(4),
     "1": _combined(1),
 }
-"""By the value of `--nodes`: `3` combined nodes; `1+3` is one controller and three brokers."""
+"""The layouts that `--nodes` selects. `3` is three combined nodes, and `1+3` is one controller and
+three brokers.
+"""
 
 
 def make_nodes(
@@ -72,9 +75,10 @@ def make_nodes(
     racks: bool = False,
     users: Sequence[str] = (),
 ) -> list[BrokerNode]:
-    """The machines of a cluster, formatted and not yet started.
+    """Create and format the nodes of a cluster without starting them.
 
-    `users` log in at `LOGIN_PORT` of brokers by PLAIN, each with its name as its password.
+    `users` can authenticate with SASL/PLAIN on the brokers' `SASL_PORT`. Each user's password is
+    the user name.
     """
     if racks:
         settings = {**settings, "replica.selector.class": RACK_AWARE}
@@ -113,8 +117,8 @@ def make_nodes(
         if racks and plan.is_broker:
             own["broker.rack"] = rack_of(plan.node_id)
         if users and plan.is_broker:
-            own["listeners"] += f",LOGIN://{plan.machine}:{LOGIN_PORT}"
-            own |= login_settings("LOGIN", users)
+            own["listeners"] += f",LOGIN://{plan.machine}:{SASL_PORT}"
+            own |= sasl_plain_settings("LOGIN", users)
             own["listener.security.protocol.map"] = (
                 "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT"
             )
@@ -127,8 +131,8 @@ def make_nodes(
     return nodes
 
 
-def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
-    """PLAIN on a listener, for users whose passwords are their names."""
+def sasl_plain_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
+    """Return the settings that enable SASL/PLAIN on a listener, with user names as passwords."""
     prefix = f"listener.name.{listener.lower()}"
     passwords = " ".join(f'user_{user}="{user}"' for user in users)
     module = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -139,7 +143,7 @@ def login_settings(listener: str, users: Sequence[str]) -> dict[str, str]:
 
 
 def rack_of(number: int) -> str:
-    """Three racks."""
+    """Map a number to one of three rack names."""
     return f"rack-{number % 3}"
 
 

@@ -1,4 +1,6 @@
-"""An operator who sets the queue up, deletes its records, and alters its group's offsets."""
+"""A simulated operator that sets up the queue, deletes its records, and alters its group's
+offsets.
+"""
 
 import asyncio
 from contextlib import closing, suppress
@@ -11,6 +13,7 @@ from minikafka.protocol.messages import incremental_alter_configs as configs
 from minikafka.server.metadata.image import GROUP_RESOURCE
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.sim.cluster.parameters import Random
+from minikafka.sim.queues.context import QueueContext
 from minikafka.sim.queues.parameters import (
     EVENTS,
     EVENTS_PARTITIONS,
@@ -19,7 +22,6 @@ from minikafka.sim.queues.parameters import (
     JOBS,
     JOBS_PARTITIONS,
 )
-from minikafka.sim.queues.stage import Stage
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 from minikafka.sim.transactions.operator import Operator
 
@@ -27,19 +29,26 @@ _ALTER_ATTEMPTS: Final = 15
 
 
 class QueueOperator:
-    """`faults` are its changes, by name, with those of the operator of transactions."""
+    """The operator of the `queues` workload.
 
-    def __init__(self, stage: Stage) -> None:
-        self._stage = stage
-        self._of_cluster = Operator(stage.cluster, JOBS)
+    `faults` maps fault names to the operator's actions, and includes the actions from the
+    `transactions` workload.
+    """
+
+    def __init__(self, context: QueueContext) -> None:
+        self._context = context
+        self._of_cluster = Operator(context.cluster, JOBS)
         self.faults = self._of_cluster.faults | {
             "delete records": self._delete_records,
             "alter offsets": self._alter_offsets,
         }
 
     async def set_up(self) -> None:
-        """The group's configs come first: a broker that knows the topic knows them."""
-        workload = self._stage.workload
+        """Set the group's configs and then create the topics.
+
+        In this order, every broker that knows the topic also knows the configs.
+        """
+        workload = self._context.workload
         isolation = "read_committed" if workload.read_committed else "read_uncommitted"
         own = [
             configs.AlterableConfig(name="share.auto.offset.reset", value=workload.start),
@@ -56,8 +65,8 @@ class QueueOperator:
         )
 
     async def _delete_records(self, random: Random) -> None:
-        """Up to a recent offset, where records are in flight."""
-        queue = self._stage.queue
+        """Delete records up to a recent offset, where records are likely to be in flight."""
+        queue = self._context.queue
         index = int(random() * len(queue.indexes()))
         offset = int(queue.log(index).end_offset * (1 - random() ** 2))
         partition = delete_records.DeleteRecordsPartition(partition_index=index, offset=offset)
@@ -67,13 +76,13 @@ class QueueOperator:
             await client.call_once(Call(Route(JOBS, index), request, 2, lambda _: 0))
 
     async def _alter_offsets(self, random: Random) -> None:
-        """Send the workers out of their group, and move it back or forth in some partitions."""
-        stage = self._stage
+        """Make the workers leave the group, and move its start offset in some partitions."""
+        context = self._context
         partitions: list[alter.AlterShareGroupOffsetsRequestPartition] = []
-        for index in stage.queue.indexes():
+        for index in context.queue.indexes():
             if not partitions or random() < 0.7:
-                offset = int(random() * (stage.queue.log(index).end_offset + 1))
-                stage.queue.altering(index, offset)
+                offset = int(random() * (context.queue.log(index).end_offset + 1))
+                context.queue.altering(index, offset)
                 partitions.append(
                     alter.AlterShareGroupOffsetsRequestPartition(
                         partition_index=index, start_offset=offset
@@ -82,17 +91,18 @@ class QueueOperator:
         topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=JOBS, partitions=partitions)
         request = alter.AlterShareGroupOffsetsRequest(group_id=GROUP, topics=[topic])
         call = Call(Route(CONSUMER_OFFSETS_TOPIC, GROUP), request, 0, _error_of_alteration)
-        stage.alterations += 1
+        context.alterations += 1
         with closing(self._client()) as client:
             for _ in range(_ALTER_ATTEMPTS):
                 await asyncio.sleep(HEARTBEAT_S)
-                with suppress(KafkaError):  # Members are left, or a coordinator is away.
+                # The request fails while the group has members or its coordinator is unavailable.
+                with suppress(KafkaError):
                     await client.call_once(call)
                     break
-        stage.alterations -= 1
+        context.alterations -= 1
 
     def _client(self) -> ProtocolClient:
-        return ProtocolClient(self._stage.cluster, "operator")
+        return ProtocolClient(self._context.cluster, "operator")
 
 
 def _error_of_alteration(response: Any) -> int:

@@ -1,11 +1,11 @@
-"""What a seed decides about queues and streams groups, and the situations that seeds must reach."""
+"""The random parameters of the `queues` workload, and the situations that its seeds must reach."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from minikafka.sim.cluster import parameters as clusters
 from minikafka.sim.cluster.parameters import ClusterParameters, Random, between
-from minikafka.sim.transactions.parameters import hasty_cluster
+from minikafka.sim.transactions.parameters import short_timeout_cluster
 
 JOBS: Final = "jobs"
 JOBS_PARTITIONS: Final = 2
@@ -17,7 +17,9 @@ LOCK_S: Final = 1.0
 SESSION_S: Final = 0.8
 HEARTBEAT_S: Final = 0.2
 WINDOW: Final = 100
-"""Like the lock, the least that Kafka allows."""
+"""The maximum number of in-flight records per partition. Like `LOCK_S`, it is the minimum that
+Kafka allows.
+"""
 
 RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
 
@@ -64,10 +66,12 @@ BRANCHES: Final = (
 
 
 class WorkloadParameters(NamedTuple):
-    """`workers` has the kind of each, `threads` the process of each member of the streams group.
+    """The parameters of the clients in the `queues` workload.
 
-    A client dies, hangs or loses its connections about every `mishap_s` seconds. A batch has up to
-    `batch_size` jobs, of which `poison_share` always fail.
+    `workers` has the kind of each worker, and `threads` has the process id of each streams group
+    member. A client dies, hangs or loses its connections about every `client_fault_interval_s`
+    seconds. A batch has up to `batch_size` jobs, and the fraction `poison_share` of the jobs always
+    fails.
     """
 
     workers: tuple[str, ...]
@@ -78,11 +82,11 @@ class WorkloadParameters(NamedTuple):
     delivery_limit: int
     batch_size: int
     poison_share: float
-    mishap_s: float
+    client_fault_interval_s: float
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """The clients of a seed."""
+    """Draw the parameters of a seed's clients."""
     others = (RAW, RAW, CONSUMER, SERVICE)
     return WorkloadParameters(
         workers=(RAW, *(others[int(random() * 4)] for _ in range(1 + int(random() * 2)))),
@@ -93,17 +97,19 @@ def random_workload(random: Random) -> WorkloadParameters:
         delivery_limit=2 + int(random() * 4),
         batch_size=80 if random() < 0.1 else int(between(random, 2, 12)),
         poison_share=0.04 * random(),
-        mishap_s=between(random, 0.7, 5.0),
+        client_fault_interval_s=between(random, 0.7, 5.0),
     )
 
 
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """The cluster of a seed, with some of `faults`; without a `topology` one node or three."""
+    """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
     weights = {fault: _WEIGHTS[fault] for fault in faults}
-    hasty = hasty_cluster(random, topology, weights, lambda n: _settings(random, n, workload))
-    return hasty._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
+    parameters = short_timeout_cluster(
+        random, topology, weights, lambda n: _settings(random, n, workload)
+    )
+    return parameters._replace(faults_for_s=between(random, 0.4, 3.0), longest_fault_s=2.0)
 
 
 def _settings(random: Random, replicas: int, workload: WorkloadParameters) -> dict[str, float]:

@@ -1,4 +1,4 @@
-"""Checks the streams group: who has each task, by the coordinator's log and by its members."""
+"""Checks task ownership in the streams group, both in the coordinator's log and at the members."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -16,13 +16,13 @@ from minikafka.sim.queues.parameters import EVENTS_PARTITIONS, JOBS, WorkloadPar
 from minikafka.sim.transactions.log_records import coordinator_records
 
 ONE_ACTIVE: Final = "a task has one active owner"
-ONCE_IN_A_PROCESS: Final = "no process has a task twice, in whatever roles"
+ONCE_IN_A_PROCESS: Final = "no process has the same task twice, whether active or standby"
 
 STATEFUL, STATELESS = "0", "1"
 
 
 class Task(NamedTuple):
-    """A task in one role."""
+    """A streams task together with its role, which is active or standby."""
 
     role: str
     subtopology_id: str
@@ -33,7 +33,7 @@ class Task(NamedTuple):
 
 
 def tasks_of(active: Iterable[Any], standby: Iterable[Any]) -> list[Task]:
-    """Those in the lists of a response or record."""
+    """Return the tasks in the active and standby lists of a response or a coordinator record."""
     return [
         Task(role, each.subtopology_id, index)
         for role, listed in ((ACTIVE, active), (STANDBY, standby))
@@ -43,7 +43,10 @@ def tasks_of(active: Iterable[Any], standby: Iterable[Any]) -> list[Task]:
 
 
 class TaskChecker:
-    """Follows one streams group. A member that the log has removed may believe what it likes."""
+    """Checks the task assignment of one streams group.
+
+    A member is no longer checked once the coordinator's log has removed it.
+    """
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self._cluster = cluster
@@ -51,18 +54,18 @@ class TaskChecker:
         self._workload = workload
         self._processes: dict[str, str] = {}
         self._written: dict[str, list[Task]] = {}
-        """What each member has or has yet to give up."""
+        """The tasks that are assigned to each member, including those that it must still revoke."""
         self._running: dict[str, list[Task]] = {}
         self._last_owners: dict[Task, str] = {}
 
     def joins(self, member_id: str, process_id: str) -> None:
-        """A thread of this process is about to join."""
+        """Record the process id of a member that is about to join."""
         self._processes[member_id] = process_id
 
     def runs(self, member_id: str, tasks: list[Task]) -> None:
-        """A member has these tasks now."""
+        """Record the tasks that a member is running now, and check for conflicts."""
         self._running[member_id] = tasks
-        self._judge("members run", self._of_members())
+        self._check("the members are running", self._of_members())
         for task in tasks:
             if task.role == STANDBY:
                 self._findings.reach("standby assigned")
@@ -71,16 +74,20 @@ class TaskChecker:
             self._last_owners[task] = member_id
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Check the assignments in a newly committed batch of `__consumer_offsets`."""
         if not partition.startswith(CONSUMER_OFFSETS_TOPIC):
             return
         for key, value in coordinator_records(GROUP, batch):
             if isinstance(key, StreamsGroupCurrentMemberAssignmentKey):
                 self._assignment_changed(key.member_id, value)
-        self._judge("the coordinator has written", self._written)
+        self._check("the coordinator has written", self._written)
 
-    def what_is_unsettled(self) -> str:
-        """Unless just the living threads are members, and run every task with its standbys."""
+    def describe_unconverged(self) -> str:
+        """Describe the assignment if it has not converged, or return "" if it has.
+
+        It has converged when exactly the live threads are members and they run all active and
+        standby tasks.
+        """
         workload, running = self._workload, self._of_members()
         standbys = min(workload.standby_count, len(set(workload.threads)) - 1)
         sizes = {
@@ -95,14 +102,19 @@ class TaskChecker:
         ]
         found = [task for tasks in running.values() for task in tasks]
         is_settled = sorted(found) == sorted(wanted) and len(running) == len(workload.threads)
-        return "" if is_settled else f"the threads run {running}, and have {self._written}"
+        return (
+            ""
+            if is_settled
+            else f"the assignment has not converged: the threads run {running}, and the log has "
+            f"{self._written}"
+        )
 
     def _of_members(self) -> dict[str, list[Task]]:
         return {member_id: self._running.get(member_id, []) for member_id in self._written}
 
     def _assignment_changed(self, member_id: str, value: Any) -> None:
         if value is None:
-            self._findings.tell(f"{member_id} is removed")
+            self._findings.log_event(f"{member_id} is removed")
             self._written.pop(member_id, None)
             return
         kept = tasks_of(value.active_tasks, value.standby_tasks)
@@ -111,11 +123,11 @@ class TaskChecker:
         )
         self._written[member_id] = kept + revoking
         line = f"{member_id} has {kept} in epoch {value.member_epoch}"
-        self._findings.tell(f"{line}, must revoke {revoking}" if revoking else line)
+        self._findings.log_event(f"{line}, must revoke {revoking}" if revoking else line)
         if revoking:
             self._findings.reach("task revoked")
 
-    def _judge(self, source: str, tasks: Mapping[str, list[Task]]) -> None:
+    def _check(self, source: str, tasks: Mapping[str, list[Task]]) -> None:
         held = [(member_id, task) for member_id, own in tasks.items() for task in own]
         active = Counter(task for _, task in held if task.role == ACTIVE)
         in_process = Counter((self._processes[member_id], *task[1:]) for member_id, task in held)

@@ -1,4 +1,4 @@
-"""An operator who changes ACLs, and tenants who keep trying whatever they are told."""
+"""An operator that keeps changing ACLs, and tenants that keep sending requests even when denied."""
 
 import asyncio
 from collections.abc import Sequence
@@ -32,8 +32,8 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.sim.cluster.cluster import SimCluster
-from minikafka.sim.cluster.topologies import LOGIN_PORT
-from minikafka.sim.rights.checker import Attempt, RightsChecker
+from minikafka.sim.cluster.topologies import SASL_PORT
+from minikafka.sim.rights.checker import Attempt, AuthorizationChecker
 from minikafka.sim.transactions.client import Call, ProtocolClient, Route
 
 TOPICS: Final = ("shop.cards", "shop.orders", "wages")
@@ -50,7 +50,7 @@ Item = TypeVar("Item")
 
 
 class _Client:
-    """Takes steps on a machine of its own, with pauses, until `stop`."""
+    """A client on a separate machine that repeats `_step`, with pauses, until `stop` is called."""
 
     def __init__(self, cluster: SimCluster, name: str, pause_s: float) -> None:
         self.name = name
@@ -75,7 +75,9 @@ class _Client:
 
 
 class Operator(_Client):
-    """A super user. The checker learns from the metadata log what has come of its requests."""
+    """A super user that creates and deletes ACLs. The checker reads the results from the metadata
+    log.
+    """
 
     def __init__(self, cluster: SimCluster, name: str) -> None:
         super().__init__(cluster, name, pause_s=0.6)
@@ -120,14 +122,17 @@ class Operator(_Client):
         await self._try(CreateAclsRequest(creations=[creation]), 3)
 
     async def _try(self, request: Message, version: int) -> None:
-        with suppress(KafkaError):  # No broker or no answer: the next step draws anew.
+        # A failed request is not retried. The next step draws a new one.
+        with suppress(KafkaError):
             await self._client.call_once(Call(None, request, version, lambda response: 0))
 
 
 class Tenant(_Client):
-    """Logs in at leaders and at other brokers, and stays in its fetch sessions."""
+    """An authenticated user that sends requests to leaders and to other brokers, and reuses fetch
+    sessions.
+    """
 
-    def __init__(self, cluster: SimCluster, name: str, checker: RightsChecker) -> None:
+    def __init__(self, cluster: SimCluster, name: str, checker: AuthorizationChecker) -> None:
         super().__init__(cluster, name, pause_s=0.1)
         self._checker = checker
         self._leader_of = ProtocolClient(cluster, name).leader_of
@@ -157,9 +162,7 @@ class Tenant(_Client):
     async def _channel(self, broker_id: int) -> Channel:
         if broker_id not in self._channels:
             host = self._cluster.nodes[broker_id].machine.name
-            channel = await open_channel(
-                host, LOGIN_PORT, client_id=self.name, timeout_s=_TIMEOUT_S
-            )
+            channel = await open_channel(host, SASL_PORT, client_id=self.name, timeout_s=_TIMEOUT_S)
             self._channels[broker_id] = channel
             await log_in(channel, "PLAIN", plain(self.name, self.name), _TIMEOUT_S)
         return self._channels[broker_id]
@@ -174,10 +177,12 @@ class Tenant(_Client):
         code = response.responses[0].partition_responses[0].error_code
         if code == _DENIED:
             self._checker.refused.add(value)
-        self._judge(attempt, code)
+        self._check(attempt, code)
 
     async def _read(self, channel: Channel, broker_id: int, attempt: Attempt) -> None:
-        """All topics from their start; in a session, which then names none of them again."""
+        """Fetch all topics from their start. Later requests in the fetch session do not list them
+        again.
+        """
         session_id, epoch = self._sessions.pop(broker_id, (0, 0))
         partitions = [FetchPartition(partition=0, partition_max_bytes=100)]
         topics = [] if epoch else [FetchTopic(topic=name, partitions=partitions) for name in TOPICS]
@@ -188,10 +193,13 @@ class Tenant(_Client):
         if response.session_id:
             self._sessions[broker_id] = response.session_id, epoch + 1
         for topic in response.responses:
-            self._judge(attempt._replace(topic=topic.topic), topic.partitions[0].error_code)
+            self._check(attempt._replace(topic=topic.topic), topic.partitions[0].error_code)
 
     async def _alter(self, channel: Channel, attempt: Attempt) -> None:
-        """The controller judges this. One that can commit knows all that was committed before."""
+        """Alter a topic config, which the controller authorizes.
+
+        A controller that can commit the change knows all ACLs that were committed earlier.
+        """
         attempt = attempt._replace(offset=self._cluster.metadata.end_offset - 1)
         change = configs.AlterableConfig(
             name="max.message.bytes", value=str(100_000 + int(1e9 * self._random()))
@@ -204,8 +212,12 @@ class Tenant(_Client):
         if not response.responses[0].error_code:
             self._checker.allowed(attempt)
 
-    def _judge(self, attempt: Attempt, code: int) -> None:
-        """Any other error comes after the check of rights, and so shows that it was passed."""
+    def _check(self, attempt: Attempt, code: int) -> None:
+        """Report a response to the checker.
+
+        Authorization is checked first, so any code other than `TOPIC_AUTHORIZATION_FAILED` means
+        that the request was allowed.
+        """
         if code == _DENIED:
             self._checker.denied(attempt)
         else:

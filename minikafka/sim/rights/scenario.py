@@ -1,4 +1,6 @@
-"""One seed of the workload `rights`: the clusters and faults of `cluster`, with an authorizer."""
+"""The `rights` workload, which adds an authorizer to the clusters and faults of the `records`
+workload.
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -10,7 +12,7 @@ from minikafka.sim.cluster.final_state import read_all
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
 from minikafka.sim.loop import simulation
-from minikafka.sim.rights.checker import RightsChecker
+from minikafka.sim.rights.checker import AuthorizationChecker
 from minikafka.sim.rights.clients import TOPICS, Operator, Tenant
 from minikafka.sim.scheduler import Order
 
@@ -26,23 +28,23 @@ _SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users":
 _STAGGER_S: Final = 0.3
 
 
-async def _run(cluster: SimCluster, checker: RightsChecker, schedule: list[Fault]) -> None:
+async def _run(cluster: SimCluster, checker: AuthorizationChecker, schedule: list[Fault]) -> None:
     loop, creator = cluster.loop, Operator(cluster, "creator")
     clients = [Operator(cluster, "operator"), *(Tenant(cluster, user, checker) for user in _USERS)]
     cluster.connect([client.name for client in clients])
     await cluster.start(_STAGGER_S)
     creating = loop.machine(creator.name).start(creator.create_topics)
-    await cluster.within(SETTLES_S, [creating], "the topics are not created")
+    await cluster.within(SETTLES_S, [creating], "the topics have not been created")
     tasks = [loop.machine(client.name).start(client.run) for client in clients]
     await cluster.fault_injector.run(schedule)
     await cluster.recover()
     for client in clients:
         client.stop()
-    await cluster.within(SETTLES_S, tasks, "clients cannot go on")
+    await cluster.within(SETTLES_S, tasks, "some clients have not finished")
 
     async def compare() -> None:
         for topic in TOPICS:
-            checker.judge_log((await read_all(cluster.bootstrap, topic)).values())
+            checker.check_log((await read_all(cluster.bootstrap, topic)).values())
 
     if not cluster.findings.violations:
         last = loop.machine("last").start(compare)
@@ -59,13 +61,13 @@ def run_rights(
     with_trace: bool = False,
     until_violated: bool = False,
 ) -> ClusterOutcome:
-    """As `run_cluster`."""
+    """Run one seed of the `rights` workload, with the same arguments as `run_cluster`."""
     with simulation(f"rights {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None
         drawn = random_parameters(loop.stream("climate").random, topology, faults)
         parameters = drawn._replace(settings=drawn.settings | _SETTINGS, users=_USERS, refusals=0)
         schedule = draw_schedule(loop.stream("schedule").random, parameters, keep)
         cluster = SimCluster(loop, parameters, (*findings.BRANCHES, *BRANCHES))
-        checker = RightsChecker(cluster)
+        checker = AuthorizationChecker(cluster)
         cluster.play(_run(cluster, checker, schedule), until_violated=until_violated)
         return cluster.outcome(seed, schedule, len(checker.sent) - len(checker.refused), 0)

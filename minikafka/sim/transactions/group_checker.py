@@ -1,7 +1,7 @@
-"""Checks the consumer group: who owns each partition, and how its committed offsets move.
+"""Checks the partition ownership and the committed offsets of the consumer group.
 
 Each transaction processes one input record. So the input is processed exactly once if every commit
-moves an offset forward by exactly one.
+advances an offset by exactly one.
 """
 
 from collections import Counter, defaultdict
@@ -18,39 +18,45 @@ from minikafka.sim.transactions.consumer import GroupMember
 from minikafka.sim.transactions.log_records import coordinator_records, indexes_of, is_commit_marker
 
 ONE_OWNER: Final = "no partition has two owners"
-OFFSETS: Final = "no committed offset goes back"
+OFFSETS: Final = "no committed offset decreases"
 EXACTLY_ONCE: Final = "each input record is processed exactly once"
 STABLE: Final = "no offset is returned while a newer one is pending"
 FENCED: Final = "a removed member commits no offsets"
 
 
 class GroupChecker:
-    """Follows one group with one topic. `offsets` are its committed ones by partition index."""
+    """Checks one consumer group with one topic. `offsets` has its committed offsets by partition
+    index.
+    """
 
     def __init__(self, findings: Findings) -> None:
         self.offsets: Counter[int] = Counter()
         self._findings = findings
         self._acknowledged: Counter[int] = Counter()
-        # By producer id and the unique metadata of the commit: (partition index, offset).
+        # This maps a producer id and a commit's unique metadata to (partition index, offset).
         self._pending: dict[int, dict[str, tuple[int, int]]] = defaultdict(dict)
-        # What each member has or has yet to revoke, according to the log.
+        # These are each member's partitions according to the log, including those that it must
+        # still revoke.
         self._held: dict[str, list[int]] = {}
-        # By partition index and member epoch, according to the responses.
+        # These are the owners by partition index and member epoch, according to the heartbeat
+        # responses.
         self._owners: dict[int, dict[int, GroupMember]] = defaultdict(dict)
         self._committers: dict[str, str] = {}
         self._coordinator_epoch: int | None = None
 
-    # -- what members are told --------------------------------------------------------------------
+    # -- client events ----------------------------------------------------------------------------
 
     def assigned(self, member: GroupMember) -> None:
-        """A heartbeat has succeeded."""
+        """Check a member's assignment after a successful heartbeat."""
         for index in member.owned:
             owners = self._owners[index]
             other = owners.get(member.epoch, member)
             last = owners[max(owners)] if owners else member
             if _identity(other) != _identity(member):
                 names = f"{other.member_id} and {member.member_id}"
-                self._findings.violate(ONE_OWNER, f"{names} own {index} in epoch {member.epoch}")
+                self._findings.violate(
+                    ONE_OWNER, f"{names} both own partition {index} in epoch {member.epoch}"
+                )
             elif other is not member:
                 self._findings.reach("static member returned")
             elif last is not member:
@@ -58,19 +64,21 @@ class GroupChecker:
             owners[member.epoch] = member
 
     def commits(self, member: GroupMember, metadata: str) -> None:
-        """A member is about to commit an offset with this unique metadata."""
+        """Record that a member is about to commit an offset with this unique metadata."""
         self._committers[metadata] = member.member_id
 
     def acknowledged(self, index: int, offset: int) -> None:
-        """EndTxn has committed this offset; its marker may still be on the way."""
+        """Record that EndTxn has committed an offset. The marker may not be written yet."""
         self._acknowledged[index] = max(offset, self._acknowledged[index])
 
     def lowest_offset(self, index: int) -> int:
-        """What the coordinator must at least return to an OffsetFetch that is sent now."""
+        """Return the lowest offset that an OffsetFetch sent now may return for the partition."""
         return max(self.offsets[index], self._acknowledged[index])
 
     def pending(self, index: int) -> set[str]:
-        """The metadata of the partition's commits that wait for their markers."""
+        """Return the metadata of the partition's offset commits that are waiting for their
+        markers.
+        """
         return {
             metadata
             for commits in self._pending.values()
@@ -79,18 +87,26 @@ class GroupChecker:
         }
 
     def fetched(self, index: int, offset: int, lowest: int, pending: set[str]) -> None:
-        """OffsetFetch has returned `offset`; `lowest` and `pending` are from before the request."""
-        sentence = f"partition {index} is at {offset}"
-        self._findings.require(not pending & self.pending(index), STABLE, sentence)
-        self._findings.require(offset >= lowest, OFFSETS, f"{sentence} after {lowest}")
+        """Check the `offset` that OffsetFetch has returned.
+
+        `lowest` and `pending` are the results of `lowest_offset` and `pending` from before the
+        request.
+        """
+        message = f"OffsetFetch returned offset {offset} for partition {index}"
+        self._findings.require(not pending & self.pending(index), STABLE, message)
         self._findings.require(
-            offset <= self.offsets[index], EXACTLY_ONCE, f"{sentence}, which is not committed"
+            offset >= lowest, OFFSETS, f"{message} after offset {lowest} was committed"
+        )
+        self._findings.require(
+            offset <= self.offsets[index],
+            EXACTLY_ONCE,
+            f"{message}, but that offset is not committed",
         )
 
-    # -- what the log says ------------------------------------------------------------------------
+    # -- committed batches ------------------------------------------------------------------------
 
     def on_commit(self, partition: str, batch: Batch) -> None:
-        """The high watermark has passed a batch."""
+        """Check the offsets and assignments in a newly committed batch of `__consumer_offsets`."""
         if not partition.startswith(CONSUMER_OFFSETS_TOPIC):
             return
         header = batch.header
@@ -106,7 +122,11 @@ class GroupChecker:
             if header.is_transactional:
                 self._pending[header.producer_id][value.metadata] = key.partition, value.offset
                 member_id = self._committers[value.metadata]
-                self._findings.require(member_id in self._held, FENCED, f"{member_id} does")
+                self._findings.require(
+                    member_id in self._held,
+                    FENCED,
+                    f"{member_id} committed an offset after its removal",
+                )
             elif isinstance(key, ConsumerGroupCurrentMemberAssignmentKey):
                 self._assignment_changed(key.member_id, value)
         held = [index for indexes in self._held.values() for index in indexes]
@@ -117,7 +137,10 @@ class GroupChecker:
         before, self.offsets[index] = self.offsets[index], offset
         if offset != before + 1:
             guarantee = OFFSETS if offset < before else EXACTLY_ONCE
-            self._findings.violate(guarantee, f"partition {index} goes from {before} to {offset}")
+            self._findings.violate(
+                guarantee,
+                f"the committed offset of partition {index} went from {before} to {offset}",
+            )
 
     def _assignment_changed(self, member_id: str, value: Any) -> None:
         if value is None:
@@ -130,5 +153,9 @@ class GroupChecker:
 
 
 def _identity(member: GroupMember) -> str:
-    """A static member's successor inherits its partitions within the same epoch."""
+    """Return the member's instance id if it is static, and otherwise its member id.
+
+    The successor of a static member inherits its partitions within the same epoch, so the two count
+    as one owner.
+    """
     return member.instance_id or member.member_id

@@ -1,14 +1,19 @@
-"""Simulated nodes with an authorizer, an operator who is a super user, and users who log in."""
+"""Simulated nodes with an authorizer, a super user as operator, and users that authenticate with
+SASL.
+"""
 
 import asyncio
 from functools import wraps
 from inspect import Signature, signature
+
+from harness.waiting import eventually
 
 from minikafka.channel.connector import open_channel
 from minikafka.channel.sasl_login import log_in
 from minikafka.channel.sasl_mechanisms import plain
 from minikafka.protocol.acls import CLUSTER_NAME, PatternType, PermissionType, ResourceType
 from minikafka.protocol.apis import response_class
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
@@ -19,12 +24,12 @@ from minikafka.protocol.messages.produce import (
 )
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
-from minikafka.sim.cluster.topologies import LOGIN_PORT, TOPOLOGIES, login_settings, make_nodes
+from minikafka.sim.cluster.topologies import SASL_PORT, TOPOLOGIES, make_nodes, sasl_plain_settings
 from minikafka.sim.loop import simulation
 from minikafka.sim.node import PORT, BrokerNode
 
 USERS = ("alice", "bob")
-CONTROLLER_LOGIN_PORT = LOGIN_PORT + 1
+CONTROLLER_SASL_PORT = SASL_PORT + 1
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
     "super.users": "User:somebody; User:ANONYMOUS",
@@ -36,13 +41,13 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
 }
 _ALONE = {
-    "listeners": f"PLAINTEXT://b1:{PORT},CONTROLLER://b1:{PORT + 1},LOGIN://b1:{LOGIN_PORT},"
-    f"TOOLS://b1:{CONTROLLER_LOGIN_PORT}",
+    "listeners": f"PLAINTEXT://b1:{PORT},CONTROLLER://b1:{PORT + 1},LOGIN://b1:{SASL_PORT},"
+    f"TOOLS://b1:{CONTROLLER_SASL_PORT}",
     "controller.listener.names": "CONTROLLER,TOOLS",
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
     "LOGIN:SASL_PLAINTEXT,TOOLS:SASL_PLAINTEXT",
-    **login_settings("LOGIN", USERS),
-    **login_settings("TOOLS", USERS),
+    **sasl_plain_settings("LOGIN", USERS),
+    **sasl_plain_settings("TOOLS", USERS),
 }
 _TIMEOUT_S = 100
 
@@ -91,21 +96,23 @@ class Stage:
         nodes = [self.nodes[name] for name in machines or self.nodes]
         for node in nodes:
             node.start()
-        async with asyncio.timeout(_TIMEOUT_S):
-            while not all(node.is_serving for node in nodes):
-                assert not any(node.failure for node in nodes)
-                await asyncio.sleep(0.05)
+
+        def are_serving():
+            assert not any(node.failure for node in nodes)
+            return all(node.is_serving for node in nodes)
+
+        await eventually(are_serving, timeout_s=_TIMEOUT_S, interval_s=0.05)
 
     async def connect(self, user=None, host="b1", port=None):
-        """Without a user: as the operator."""
-        port = port or (LOGIN_PORT if user else PORT)
+        """Connect as `user`, or as the operator if `user` is None."""
+        port = port or (SASL_PORT if user else PORT)
         channel = await open_channel(host, port, client_id="test", timeout_s=_TIMEOUT_S)
         if user:
             await log_in(channel, "PLAIN", plain(user, user), _TIMEOUT_S)
         return Client(channel)
 
     async def operate(self, request, version=None):
-        """Returns when all nodes have applied it."""
+        """Send a request as the operator, and give all nodes time to apply its changes."""
         operator = await self.connect()
         response = await operator.ask(request, version)
         operator.channel.close()
@@ -114,7 +121,7 @@ class Stage:
 
     async def grant(self, *acls):
         response = await self.operate(CreateAclsRequest(creations=list(acls)))
-        assert [result.error_code for result in response.results] == [0] * len(acls)
+        assert [result.error_code for result in response.results] == [ErrorCode.NONE] * len(acls)
 
     async def revoke(self, *acls):
         filters = [
@@ -137,7 +144,10 @@ class Stage:
 
 
 def simulated(topology=None, settings=None, *, started=True):
-    """Runs `async def test(stage, …)` in virtual time: on one node, or on a cluster."""
+    """Return a decorator that runs `async def test(stage, ...)` in virtual time.
+
+    The test gets a single node, or a cluster if `topology` is given.
+    """
     settings = SETTINGS | (settings or {})
 
     def decorate(test):
