@@ -1,11 +1,13 @@
 """A broker in a process of its own for the Python clients; nothing here needs a foreign tool."""
 
-from collections.abc import Iterator
+import uuid
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 from harness.broker import RunningBroker
 from harness.clients import THEIR_WARNINGS
+from harness.peer import Peer, Topic
 
 HERE = Path(__file__).parent
 
@@ -35,3 +37,26 @@ def own_broker(tmp_path: Path) -> Iterator[RunningBroker]:
     """For tests that kill it, stop it or look into its files."""
     with RunningBroker(tmp_path) as running:
         yield running
+
+
+@pytest.fixture
+def broker(shared_broker: RunningBroker) -> RunningBroker:
+    """The broker that `peer` connects to. A module overrides this fixture to use other settings."""
+    return shared_broker
+
+
+@pytest.fixture
+def peer(broker: RunningBroker) -> Iterator[Peer]:
+    with Peer(broker.host, broker.port) as connected:
+        yield connected
+
+
+@pytest.fixture
+def make_topic(peer: Peer) -> Callable[..., Topic]:
+    """A function that creates a uniquely named topic. Write `_` for `.` in the names of configs."""
+
+    def make(partitions: int = 1, **configs: str) -> Topic:
+        dotted = {key.replace("_", "."): value for key, value in configs.items()}
+        return Topic.create(peer, f"topic-{uuid.uuid4()}", partitions, dotted)
+
+    return make

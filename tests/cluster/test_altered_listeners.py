@@ -1,19 +1,18 @@
 """A listener that was added to a running broker is there after its restart, too."""
 
-from harness.broker import RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port
 
 from minikafka_client import Admin, ResourceType
 
 
 async def test_an_added_listener_outlives_the_process(own_broker: RunningBroker) -> None:
     port, moved = free_port(), free_port()
-    own = f"PLAINTEXT://{own_broker.host}:{own_broker.port}"
-    controller = f"CONTROLLER://{own_broker.host}:{own_broker.controller_port}"
-    protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NEW:PLAINTEXT"
     async with Admin(own_broker.bootstrap) as admin:
         for new in (port, moved):
-            listeners = f"{own},{controller},NEW://{own_broker.host}:{new}"
-            changes = {"listeners": listeners, "listener.security.protocol.map": protocols}
+            settings = own_broker.listener_settings(Listener("NEW", new))
+            changes = {
+                key: settings[key] for key in ("listeners", "listener.security.protocol.map")
+            }
             await admin.alter_configs(ResourceType.BROKER, "0", changes)
     own_broker.stop()
     own_broker.start()

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
 BROKER, SET = 4, 0
 MESSAGE_TOO_LARGE = 10
-PATIENCE_S = 60.0
 ALTERED = {"max.connections.per.ip": "3", "message.max.bytes": "500"}
 
 

@@ -14,6 +14,9 @@ from minikafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, List
 from minikafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from minikafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 
+# A repeated request finds the voter already removed.
+REMOVED = (ErrorCode.NONE, ErrorCode.VOTER_NOT_FOUND)
+
 
 def directory(node: Node) -> UUID:
     return UUID(bytes=urlsafe_b64decode(node.directory_id + "=="))
@@ -24,9 +27,19 @@ def voters(cluster: RunningCluster) -> set[int]:
     return set() if quorum is None else {voter.replica_id for voter in quorum.current_voters}
 
 
+def directory_ids(cluster: RunningCluster) -> dict[int, UUID] | None:
+    """Return the directory id of each voter, or None until all voters have one."""
+    quorum = cluster.quorum()
+    if quorum is None:
+        return None
+    found = {voter.replica_id: voter.replica_directory_id for voter in quorum.current_voters}
+    return None if UUID(int=0) in found.values() else found
+
+
 def first_offset(node: Node) -> int:
     """Where the metadata log of this node begins."""
-    return min(int(path.stem) for path in node.log_dir.glob("__cluster_metadata-0/*.log"))
+    segments = node.log_dir.glob("__cluster_metadata-0/*.log")
+    return min((int(path.stem) for path in segments), default=-1)
 
 
 def test_who_is_behind_catches_up_by_a_snapshot(tmp_path: Path) -> None:
@@ -53,7 +66,7 @@ def test_who_is_behind_catches_up_by_a_snapshot(tmp_path: Path) -> None:
         for node in (behind, new):
             node.spawn()
         cluster.wait_unfenced()
-        assert all(first_offset(node) >= end for node in (behind, new))
+        cluster.until("the snapshots", lambda: all(first_offset(n) >= end for n in (behind, new)))
         cluster.until("the new one voting", lambda: voters(cluster) == {1, 2, 3, 4})
         for node in (behind, new):
             (topic,) = cluster.metadata("orders", among=[node]).topics
@@ -67,21 +80,20 @@ def test_configured_voters_become_records(tmp_path: Path) -> None:
         # The leader must have heard from all voters; Kafka's say it two seconds after they came.
         cluster.until("records", lambda: cluster.ask(request, 1).error_code == ErrorCode.NONE)
         leaver = cluster.others(cluster.controller())[0]
-        quorum = cluster.until("the quorum", cluster.quorum)
-        directories = {v.replica_id: v.replica_directory_id for v in quorum.current_voters}
-        assert UUID(int=0) not in directories.values()
+        directories = cluster.until("the voters' directory ids", lambda: directory_ids(cluster))
         leaver.kill()
         removal = RemoveRaftVoterRequest(
             cluster_id=cluster.cluster_id,
             voter_id=leaver.node_id,
             voter_directory_id=directories[leaver.node_id],
         )
-        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code == 0)
+        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
         stayed = {node.node_id for node in cluster.others(leaver)}
         cluster.until("the others voting alone", lambda: voters(cluster) == stayed)
         leaver.spawn()
         cluster.wait_unfenced()
-        assert voters(cluster) == stayed, "it follows by what the log says, not by its settings"
+        # The restarted node takes the voter set from the log, not from its settings.
+        assert cluster.until("the quorum", lambda: voters(cluster)) == stayed
 
 
 def test_the_leader_leaves_the_quorum_and_comes_back(tmp_path: Path) -> None:
@@ -92,8 +104,7 @@ def test_the_leader_leaves_the_quorum_and_comes_back(tmp_path: Path) -> None:
             voter_id=leader.node_id,
             voter_directory_id=directory(leader),
         )
-        gone = (ErrorCode.NONE, ErrorCode.VOTER_NOT_FOUND)
-        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code in gone)
+        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
         others = {node.node_id for node in cluster.others(leader)}
         cluster.until("the others voting alone", lambda: voters(cluster) == others)
         cluster.create_topic("orders", partitions=3)

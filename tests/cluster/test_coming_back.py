@@ -4,16 +4,10 @@ import shutil
 from pathlib import Path
 
 from harness.cluster import RunningCluster
-from harness.cluster_node import Node
 from harness.peer import Topic, batch_of
 
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-
-
-def knows_to_lead(cluster: RunningCluster, node: Node, topic: str) -> bool:
-    (described,) = cluster.metadata(topic, among=[node]).topics
-    return [partition.leader_id for partition in described.partitions] == [node.node_id]
 
 
 def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
@@ -35,7 +29,8 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             "no replica offline", lambda: not cluster.partition("events").offline_replicas
         )
         cluster.elect_preferred("events", 1)
-        cluster.until("its leadership", lambda: knows_to_lead(cluster, wiped, "events"))
+        cluster.wait_for_preferred_leaders("events")
+        cluster.wait_for_leaders_to_serve("events")
         with wiped.peer(30) as peer:
             assert Topic(peer, "events").produce(batch_of(b"y")).base_offset == 1
             # What only it had is lost. With Apache Kafka the partition begins anew without a word,
@@ -45,7 +40,8 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
                 election_type=1, topic_partitions=[places], timeout_ms=10_000
             )
             assert cluster.ask(request, 2).error_code == 0
-            cluster.until("the lone one", lambda: knows_to_lead(cluster, wiped, "alone"))
+            cluster.wait_for_preferred_leaders("alone")
+            cluster.wait_for_leaders_to_serve("alone")
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
 
 
@@ -54,12 +50,11 @@ def test_a_topic_deleted_meanwhile_is_set_aside(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1) as cluster:
         cluster.create_topic("events", assignment=[[3, 2]])
         late = cluster[3]
-        # Until it knows of the topic it has no directory that could be set aside.
-        cluster.until("its leadership", lambda: knows_to_lead(cluster, late, "events"))
         late.kill()
         cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name="events")], timeout_ms=30_000)
         assert cluster.ask(request, 6).responses[0].error_code == 0
         cluster.start()
+        cluster.until("the renamed directory", lambda: any(late.log_dir.glob("events-0*-stray")))
         (left,) = late.log_dir.glob("events-0*")
         assert left.name.endswith("-stray")

@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import contents
 from harness.cluster import RunningCluster
 from harness.peer import Topic, records_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from minikafka.protocol.messages.describe_transactions import DescribeTransactionsRequest
@@ -95,8 +96,9 @@ def test_an_open_transaction_and_a_migrating_group_go_on(tmp_path: Path) -> None
             assert cluster.until("the coordinators", lambda: described(cluster)) == before
             writer.commit_transaction(TIMEOUT_S)
             assert contents.committed(cluster.bootstrap, "g", "input")[0] == 2
-            assert [each.value for each in contents.read(cluster.bootstrap, "output")] == [
-                b"0",
-                b"2",
-            ]
+            # The coordinator writes the commit marker after it has responded.
+            output = wait_until(
+                lambda: contents.read(cluster.bootstrap, "output"), lambda found: len(found) >= 2
+            )
+            assert [each.value for each in output] == [b"0", b"2"]
         share(cluster, classic)

@@ -1,13 +1,20 @@
 """A consumer group of KIP-848 outlives its coordinator: its members go on with what they have."""
 
+from contextlib import ExitStack
 from pathlib import Path
 
 import confluent_kafka
-from confluent_kafka.admin import AdminClient, NewTopic
+from harness import members_truth
+from harness.client_process import wait_for_clients
 from harness.cluster import RunningCluster
-from harness.group_member import CONSUMER_PROTOCOL, GroupMember, settled
-
-from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from harness.members import (
+    CONSUMER_PROTOCOL,
+    Member,
+    Read,
+    start_python_member,
+    wait_for_balanced_assignment,
+)
+from harness.waiting import TIMEOUT_S
 
 PARTITIONS = 12
 SETTINGS = {
@@ -18,31 +25,48 @@ SETTINGS = {
 
 
 def produce(bootstrap: str, count: int) -> None:
-    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, "acks": "all"})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": bootstrap, "enable.idempotence": True}
+    )
     for number in range(count):
         producer.produce("t", b"%d" % number, partition=number % PARTITIONS)
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
-def test_the_coordinator_dies(tmp_path: Path) -> None:
-    with RunningCluster(tmp_path, settings=SETTINGS) as cluster:
-        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        admin.create_topics([NewTopic("t", PARTITIONS, 3)])["t"].result(30)
-        members = [GroupMember(CONSUMER_PROTOCOL, cluster.bootstrap, "g", "t") for _ in range(3)]
-        try:
-            settled(members, PARTITIONS, 60)
-            had = [member.assigned for member in members]
-            produce(cluster.bootstrap, 120)
-            cluster.until("all read", lambda: sum(len(each.read) for each in members) == 120)
-            found = cluster.ask(FindCoordinatorRequest(coordinator_keys=["g"]), 4)
-            cluster[found.coordinators[0].node_id].kill()
-            produce(cluster.bootstrap, 120)
-            cluster.until("more read", lambda: sum(len(each.read) for each in members) >= 240)
-            assert [member.assigned for member in members] == had
-            read = [record for member in members for record in member.read]
-            assert len(read) == len(set(read)) == 240
-            members.pop().leave()
-            settled(members, PARTITIONS, 60)
-        finally:
-            for member in members:
-                member.die()
+def read_and_commit(cluster: RunningCluster, members: list[Member], total: int) -> None:
+    """Wait until the members have read `total` records, each once, and have committed them."""
+
+    def read() -> list[Read]:
+        return [record for member in members for record in member.read]
+
+    def commit() -> bool:
+        accepted = [member.commit() for member in members]
+        return all(accepted)
+
+    wait_for_clients(members, lambda: len(read()) >= total)
+    wait_for_clients(members, commit)
+    assert len(read()) == len({(each.partition, each.offset) for each in read()}) == total
+    with cluster.coordinator("g").peer(TIMEOUT_S) as peer:
+        assert sum(members_truth.committed(peer, "g", "t", PARTITIONS).values()) == total
+
+
+def test_members_keep_their_partitions_when_the_coordinator_is_killed(tmp_path: Path) -> None:
+    with RunningCluster(tmp_path, settings=SETTINGS) as cluster, ExitStack() as stack:
+        cluster.create_topic("t", PARTITIONS)
+        members = [
+            stack.enter_context(start_python_member(CONSUMER_PROTOCOL, cluster.bootstrap, "g", "t"))
+            for _ in range(3)
+        ]
+        wait_for_balanced_assignment(members, PARTITIONS)
+        before = [member.owned for member in members]
+        produce(cluster.bootstrap, 120)
+        read_and_commit(cluster, members, 120)
+
+        cluster.coordinator("g").kill()
+        produce(cluster.bootstrap, 120)
+        cluster.wait_in_sync("__consumer_offsets", count=2)
+        read_and_commit(cluster, members, 240)
+        assert [member.owned for member in members] == before
+
+        members.pop().leave()
+        wait_for_balanced_assignment(members, PARTITIONS)

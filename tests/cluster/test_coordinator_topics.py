@@ -1,11 +1,13 @@
 """What maps a group to its partition is the same on all nodes and after every restart."""
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, closing
 from pathlib import Path
 
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.create_partitions import (
     CreatePartitionsRequest,
@@ -17,14 +19,31 @@ OFFSETS_TOPIC = "__consumer_offsets"
 INVALID_PARTITIONS = 37
 
 
+def consumer_of(cluster: RunningCluster, group: str) -> AbstractContextManager[Consumer]:
+    return closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group}))
+
+
+def commit(cluster: RunningCluster, group: str, offset: int) -> None:
+    offsets = [TopicPartition("orders", 0, offset)]
+    with consumer_of(cluster, group) as consumer:
+        wait_until(
+            lambda: consumer.commit(offsets=offsets, asynchronous=False), tolerate=KafkaException
+        )
+
+
+def committed_by(cluster: RunningCluster, group: str) -> int:
+    with consumer_of(cluster, group) as consumer:
+        # librdkafka does not retry while the coordinator moves or loads.
+        (partition,) = wait_until(
+            lambda: consumer.committed([TopicPartition("orders", 0)], timeout=30),
+            lambda found: found[0].error is None,
+            tolerate=KafkaException,
+        )
+        return partition.offset
+
+
 def committed(cluster: RunningCluster) -> Sequence[int]:
-    offsets = []
-    for group in GROUPS:
-        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group})
-        (place,) = consumer.committed([TopicPartition("orders", 0)], timeout=30)
-        offsets.append(place.offset)
-        consumer.close()
-    return offsets
+    return [committed_by(cluster, group) for group in GROUPS]
 
 
 def test_offsets_are_found_while_three_nodes_restart_one_by_one(tmp_path: Path) -> None:
@@ -32,9 +51,7 @@ def test_offsets_are_found_while_three_nodes_restart_one_by_one(tmp_path: Path) 
     with RunningCluster(tmp_path, settings={"offsets.topic.num.partitions": "4"}) as cluster:
         cluster.create_topic("orders")
         for number, group in enumerate(GROUPS):
-            consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group})
-            consumer.commit(offsets=[TopicPartition("orders", 0, number)], asynchronous=False)
-            consumer.close()
+            commit(cluster, group, number)
         wanted = CreatePartitionsTopic(name=OFFSETS_TOPIC, count=5, assignments=None)
         request = CreatePartitionsRequest(topics=[wanted], timeout_ms=30_000)
         (result,) = cluster.ask(request, 3).results

@@ -14,14 +14,14 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
 from harness.small_disk import SmallDisk, small_disk
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 STORAGE_ERROR = 56
 NOT_LEADER_OR_FOLLOWER = 6
 BATCH_BYTES = 50_000
-PATIENCE_S = 60.0
 
 pytestmark = pytest.mark.skipif(
     target() is Software.APACHE, reason="Apache Kafka takes the directory offline"
@@ -46,12 +46,6 @@ def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
     with RunningBroker(tmp_path / "broker", settings) as running:
         yield running
         running.kill()
-
-
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
 
 
 def produce_until_full(topic: Topic, batch: bytes) -> int:
@@ -101,7 +95,7 @@ def test_produce_is_refused_while_there_is_no_room(
     broker.start()
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"restarted"))))
+        answer = produce_when_served(topic, batch_of(b"restarted"))
         assert answer.error_code == 0
         assert answer.base_offset == taken + 1
         assert values_of(topic, taken + 2)[:taken] == expected
@@ -111,8 +105,10 @@ def test_produce_is_refused_while_there_is_no_room(
     assert "Traceback" not in log
 
 
-def _unless_moved(answer: Any) -> Any:
-    return None if answer.error_code == NOT_LEADER_OR_FOLLOWER else answer
+def produce_when_served(topic: Topic, batch: bytes) -> Any:
+    """Produce, repeating the request until the broker knows and leads the partition."""
+    not_yet = (NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return wait_until(lambda: topic.produce(batch), lambda answer: answer.error_code not in not_yet)
 
 
 def test_an_idempotent_producer_loses_and_repeats_nothing(
@@ -140,7 +136,7 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
     wait_until(lambda: producer.poll(0.05) >= 0 and "has no room" in broker.output_file.read_text())
     assert len(producer) > 0
     disk.empty()
-    assert producer.flush(PATIENCE_S) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert failures == []
     read: list[bytes | None] = []
     while len(read) < 1_000:
@@ -154,7 +150,7 @@ def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
     disk.fill()
     peer.call(_creation("late"), 7)
     topic = Topic(peer, "late")
-    answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"x"))))
+    answer = produce_when_served(topic, batch_of(b"x"))
     assert answer.error_code == STORAGE_ERROR
     disk.empty()
     wait_until(lambda: topic.produce(batch_of(b"y")).error_code == 0)
@@ -164,7 +160,7 @@ def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
 def test_metadata_without_room_is_refused_until_there_is(tmp_path: Path, disk: SmallDisk) -> None:
     settings = {"log.dirs": str(disk.path / "data")}
     with RunningBroker(tmp_path / "broker", settings) as broker:
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as peer:
+        with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "early")
             assert topic.produce(batch_of(b"x")).error_code == 0
             disk.fill()
@@ -177,7 +173,7 @@ def test_metadata_without_room_is_refused_until_there_is(tmp_path: Path, disk: S
             assert created.error_code == 0
         assert broker.stop() == 0
         broker.start()
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as peer:
+        with Peer(broker.host, broker.port) as peer:
             assert peer.describe_topic("late").error_code == 0
 
 

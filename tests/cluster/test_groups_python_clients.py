@@ -2,18 +2,30 @@
 
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
+from harness import members_truth
 from harness.broker import RunningBroker
 from harness.clients import PYTHON_CLIENTS, Keyed
-from harness.group_member import CONSUMER_PROTOCOL, LIBRARIES, GroupMember, settled
+from harness.members import (
+    CONSUMER_PROTOCOL,
+    PYTHON_LIBRARIES,
+    Member,
+    start_python_member,
+    wait_for_balanced_assignment,
+)
+from harness.sdk_topics import ask_admin
+from harness.waiting import wait_until
 
 PARTITIONS = 12
+SHORT_SESSION_MS = 6000
+"""For the members that a test kills. All others have a session that a busy machine cannot end."""
+LONG_SESSION_MS = 45_000
 
-each_library = pytest.mark.parametrize("library", LIBRARIES)
+each_library = pytest.mark.parametrize("library", PYTHON_LIBRARIES)
 
 
 @pytest.fixture(scope="module")
@@ -23,10 +35,9 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     # when poll(timeout) ends between JoinGroup and SyncGroup, and assigning has meanwhile removed
     # the only reason to rejoin, nobody asks for the finished join any more. With Kafka as well.
     settings = {
-        "group.min.session.timeout.ms": "500",
         "group.initial.rebalance.delay.ms": "500",
-        "group.consumer.min.session.timeout.ms": "1500",
-        "group.consumer.session.timeout.ms": "1500",
+        "group.consumer.min.session.timeout.ms": str(SHORT_SESSION_MS),
+        "group.consumer.session.timeout.ms": str(SHORT_SESSION_MS),
         "group.consumer.min.heartbeat.interval.ms": "200",
         "group.consumer.heartbeat.interval.ms": "200",
     }
@@ -43,22 +54,39 @@ class Members:
         self.client_name = library
         self.group = group
         self.topic = f"{group}-topic"
-        self.started: list[GroupMember] = []
+        self.started: list[Member] = []
         with broker.connect() as wire:
             wire.create_topic(self.topic, PARTITIONS)
 
-    def start(self, instance: str | None = None) -> GroupMember:
-        # A static member has the time that a process takes to start on a busy machine.
-        session_ms = 1500 if instance is None else 45_000
-        member = GroupMember(
+    def start(self, instance: str | None = None, session_ms: int = LONG_SESSION_MS) -> Member:
+        member = start_python_member(
             self.client_name, self.broker.bootstrap, self.group, self.topic, instance, session_ms
         )
         self.started.append(member)
         return member
 
-    def end(self) -> None:
+    def wait_for_rebalances_to_end(self) -> None:
+        """Wait until the group is stable and no assignment has changed for a second.
+
+        A leader may rejoin unprompted, and kafka-python reports one assignment several times.
+        """
+        seen: list[list[int]] = []
+
+        def is_stable() -> bool:
+            group = ask_admin(self.broker.bootstrap, lambda admin: admin.describe_group(self.group))
+            seen.append([member.changes_count for member in self.started])
+            return group.state == "Stable" and len(seen) > 1 and seen[-1] == seen[-2]
+
+        wait_until(is_stable, what="a stable group", interval_s=1)
+
+    def committed_count(self) -> int:
+        with self.broker.connect() as wire:
+            offsets = members_truth.committed(wire, self.group, self.topic, PARTITIONS)
+        return sum(max(offset, 0) for offset in offsets.values())
+
+    def close(self) -> None:
         for member in self.started:
-            member.die()
+            member.kill()
 
 
 @pytest.fixture
@@ -67,42 +95,35 @@ def members(
 ) -> Iterator[Members]:
     made = Members(broker, library, f"{library}-{request.node.originalname}")
     yield made
-    made.end()
+    made.close()
 
 
-@pytest.mark.parametrize("library", [*LIBRARIES, CONSUMER_PROTOCOL])
+@pytest.mark.parametrize("library", [*PYTHON_LIBRARIES, CONSUMER_PROTOCOL])
 def test_members_share_what_those_that_left_or_died_had(members: Members) -> None:
-    first, second, third = (members.start() for _ in range(3))
-    settled([first, second, third], PARTITIONS)
+    first, third = members.start(), members.start()
+    second = members.start(session_ms=SHORT_SESSION_MS)
+    wait_for_balanced_assignment([first, second, third], PARTITIONS)
     third.leave()
-    settled([first, second], PARTITIONS)
-    second.die()
-    settled([first], PARTITIONS)
-
-
-def at_rest(members: list[GroupMember]) -> None:
-    """Wait until none has been told anything for a second: a leader may join again by itself, and
-    kafka-python reports one assignment several times."""
-    told = None
-    while told != (now := [member.assignments_count for member in members]):
-        told = now
-        time.sleep(1)
+    # The session of the member that left has not expired by then.
+    wait_for_balanced_assignment([first, second], PARTITIONS, timeout_s=30)
+    second.kill()
+    wait_for_balanced_assignment([first], PARTITIONS)
 
 
 @each_library
 def test_a_static_member_returns_without_a_rebalance(members: Members) -> None:
     # The first one leads. A returning leader may ask for a rebalance when its metadata arrive.
     stays = members.start("one")
-    settled([stays], PARTITIONS)
+    wait_for_balanced_assignment([stays], PARTITIONS)
     restarts = members.start("two")
-    settled([stays, restarts], PARTITIONS)
-    at_rest([stays, restarts])
-    told, had = stays.assignments_count, restarts.assigned
-    restarts.die()
+    wait_for_balanced_assignment([stays, restarts], PARTITIONS)
+    members.wait_for_rebalances_to_end()
+    told, had = stays.changes_count, restarts.owned
+    restarts.kill()
     back = members.start("two")
-    settled([stays, back], PARTITIONS)
-    assert back.assigned == had
-    assert stays.assignments_count == told
+    wait_for_balanced_assignment([stays, back], PARTITIONS)
+    assert back.owned == had
+    assert stays.changes_count == told
 
 
 def configure_group(broker: RunningBroker, group: str, setting: str) -> None:
@@ -115,36 +136,36 @@ def test_a_static_member_is_away_for_a_moment(members: Members) -> None:
     """By the consumer protocol it says so, and nobody else may have its name while it lives."""
     configure_group(members.broker, members.group, "consumer.session.timeout.ms=45000")
     stays, restarts = members.start("one"), members.start("two")
-    settled([stays, restarts], PARTITIONS)
-    at_rest([stays, restarts])
-    told, had = stays.assignments_count, restarts.assigned
+    wait_for_balanced_assignment([stays, restarts], PARTITIONS)
+    members.wait_for_rebalances_to_end()
+    told, had = stays.changes_count, restarts.owned
     restarts.leave()
     back = members.start("two")
-    settled([stays, back], PARTITIONS)
-    assert back.assigned == had
-    assert stays.assignments_count == told
+    wait_for_balanced_assignment([stays, back], PARTITIONS)
+    assert back.owned == had
+    assert stays.changes_count == told
 
 
 @each_library
 def test_commits_survive_the_death_of_broker_and_member(library: str, tmp_path: Path) -> None:
     client = next(each for each in PYTHON_CLIENTS if each.name == library)
-    settings = {"group.min.session.timeout.ms": "500"}
-    with RunningBroker(tmp_path, settings) as own_broker:
-        made = Members(own_broker, library, "lives")
+    with RunningBroker(tmp_path) as own_broker, closing(Members(own_broker, library, "g")) as made:
         client.produce(own_broker.bootstrap, made.topic, [Keyed(b"%d" % n, b"") for n in range(60)])
-        reader = made.start()
+        reader = made.start(session_ms=SHORT_SESSION_MS)
         read_all(reader, 60)
-        reader.die()
+        reader.wait_until(reader.commit)
+        assert made.committed_count() == 60
+        reader.kill()
         own_broker.kill()
         own_broker.start()
         client.produce(own_broker.bootstrap, made.topic, [Keyed(b"%d" % n, b"") for n in range(30)])
         again = made.start()
         read_all(again, 30)
         again.leave()
+        assert len(again.read) == 30
         assert not set(reader.read) & set(again.read)
-        made.end()
 
 
-def read_all(member: GroupMember, count: int) -> None:
+def read_all(member: Member, count: int) -> None:
     member.wait_until(lambda: len(member.read) >= count)
     assert len(member.read) == count

@@ -4,6 +4,8 @@ A directory in the place of a checkpoint's temporary file is an I/O error that n
 nor a mock, and the same one for Apache Kafka.
 """
 
+import os
+import signal
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,7 +14,7 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -29,7 +31,6 @@ from minikafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 
 NONE, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, STORAGE_ERROR = 0, 5, 6, 56
 NO_LEADER = -1
-PATIENCE_S = 60.0
 NAMES = ("one", "two", "three")
 
 
@@ -48,19 +49,15 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
         yield broker
 
 
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
-
-
 def partitions_in(broker: RunningBroker, name: str, topic: Topic) -> list[int]:
     found = (broker.directory / name).glob(f"{topic.name}-*")
     return sorted(int(path.name.rsplit("-", 1)[1]) for path in found)
 
 
 def fail(broker: RunningBroker, name: str) -> None:
-    (broker.directory / name / "replication-offset-checkpoint.tmp").mkdir()
+    temporary = broker.directory / name / "replication-offset-checkpoint.tmp"
+    # The name is taken while the broker is writing a checkpoint.
+    wait_until(temporary.mkdir, lambda _: True, tolerate=FileExistsError)
 
 
 def described(peer: Peer, topic: Topic) -> dict[int, Any]:
@@ -130,16 +127,19 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
     broker.kill()
     (broker.directory / "two" / "replication-offset-checkpoint.tmp").rmdir()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]
 
 
-def _ready(answer: Any) -> Any:
-    return None if answer.error_code == NOT_LEADER_OR_FOLLOWER else answer
+def fetch_when_served(topic: Topic, offset: int, partition: int = 0) -> Any:
+    return wait_until(
+        lambda: topic.fetch(offset, partition=partition),
+        lambda answer: answer.error_code != NOT_LEADER_OR_FOLLOWER,
+    )
 
 
 def test_without_the_metadata_logs_directory_the_broker_ends(
@@ -149,7 +149,7 @@ def test_without_the_metadata_logs_directory_the_broker_ends(
     fail(broker, "one")
     assert peer.is_closed()
     assert broker.process is not None
-    assert broker.process.wait(PATIENCE_S) == 1
+    assert broker.process.wait(TIMEOUT_S) == 1
 
 
 @pytest.mark.parametrize("left", ["empty mount point", "nothing"])
@@ -167,7 +167,7 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
         if left != "nothing":
             mounted.mkdir(exist_ok=True)
         broker.start()
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+        with Peer(broker.host, broker.port) as again:
             wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
             later = Topic.create(again, f"later-{start}", 4)
             assert partitions_in(broker, "two", later) == []
@@ -179,20 +179,23 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
         mounted.rmdir()
     disk.rename(mounted)
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = later.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in range(6):
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]
         for index in range(4):
-            answer = wait_until(lambda: _ready(later.fetch(0, partition=index)))  # noqa: B023
+            answer = fetch_when_served(later, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"new"]
 
 
 def described_in(peer: Peer, topic: Topic) -> list[tuple[str, bool]]:
     """(directory, whether it is a future replica) of its first partition."""
-    answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
+    return replicas_in(peer.call(DescribeLogDirsRequest(topics=None), 4), topic)
+
+
+def replicas_in(answer: Any, topic: Topic) -> list[tuple[str, bool]]:
     return [
         (Path(result.log_dir).name, partition.is_future_key)
         for result in answer.results
@@ -212,19 +215,30 @@ def test_a_replica_moves_while_it_is_written_to(broker: RunningBroker, peer: Pee
     wanted = AlterReplicaLogDirTopic(name="moving", partitions=[0])
     path = str(broker.directory / target)
     request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=path, topics=[wanted])])
-    assert peer.call(request, 2).results[0].partitions[0].error_code == NONE
-    seen, written = [described_in(peer, topic)], 50
-    while seen[-1] != [(target, False)]:
+    # The broker must read these requests together, or the move could finish between them.
+    os.kill(broker.pid, signal.SIGSTOP)
+    peer.send(request, 2)
+    peer.send(DescribeLogDirsRequest(topics=None), 4)
+    peer.send(topic.produce_request({0: batch_of(b"meanwhile")}), 12)
+    os.kill(broker.pid, signal.SIGCONT)
+    assert peer.receive().results[0].partitions[0].error_code == NONE
+    assert (target, True) in replicas_in(peer.receive(), topic)
+    assert peer.receive().responses[0].partition_responses[0].base_offset == 50
+    written = 51
+
+    def write_and_describe() -> list[tuple[str, bool]]:
+        nonlocal written
         assert topic.produce(batch_of(b"meanwhile")).base_offset == written
         written += 1
-        seen.append(described_in(peer, topic))
-    assert (target, True) in seen[0]
+        return described_in(peer, topic)
+
+    wait_until(write_and_describe, lambda replicas: replicas == [(target, False)], interval_s=0)
     assert partitions_in(broker, target, topic) == [0]
     broker.kill()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        answer = wait_until(lambda: _ready(topic.fetch(written - 1)))
+        answer = fetch_when_served(topic, written - 1)
         assert [record.value for record in records_of(answer.records)] == [b"meanwhile"]
         assert described_in(again, topic) == [(target, False)]
 
@@ -236,7 +250,7 @@ def test_a_cordoned_directory_gets_no_new_replicas(broker: RunningBroker, peer: 
     assert [len(partitions_in(broker, name, topic)) for name in NAMES] == [3, 0, 3]
     broker.stop()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         wait_until(lambda: cordoned(again) == ["two"])
         cordon(again, "")
         wait_until(lambda: cordoned(again) == [])
@@ -268,7 +282,7 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     meta.rename(meta.with_name("kept"))
     meta.mkdir()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
         topic.peer = again
         for index in lost:
@@ -278,9 +292,9 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     meta.rmdir()
     meta.with_name("kept").rename(meta)
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]

@@ -3,8 +3,9 @@
 import time
 
 import pytest
-from harness.metrics import Samples, get, until
+from harness.metrics import Samples, get
 from harness.peer import Peer, Topic
+from harness.waiting import wait_until
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages import offset_commit
@@ -43,7 +44,22 @@ def scrape(cluster, *without):
     return Samples(at for node, at in cluster.metrics_addresses.items() if node not in without)
 
 
-def peer(cluster, node):
+def wait_for_metrics(cluster, *without):
+    """Decorate a function of assertions, to run it on new scrapes until it passes.
+
+    A metric can lag behind the response that reports the same event, and a scrape leaves out the
+    end offsets of a broker that is slow to respond.
+    """
+
+    def run(check):
+        wait_until(
+            lambda: check(scrape(cluster, *without)), lambda _: True, tolerate=AssertionError
+        )
+
+    return run
+
+
+def connect(cluster, node):
     host, _, port = cluster.addresses[node].partition(":")
     return Peer(host, int(port), 60)
 
@@ -53,7 +69,8 @@ def batch_of(count):
 
 
 def produce(cluster, topic, batch, partition=0):
-    with peer(cluster, cluster.leader(topic, partition)) as leader:
+    with connect(cluster, cluster.leader(topic, partition)) as leader:
+        leader.end_offset(topic, partition)  # This waits until the leader serves the partition.
         return Topic(leader, topic).produce(batch, partition=partition, timeout_ms=60_000)
 
 
@@ -68,10 +85,10 @@ def commit(cluster, group, topic, offsets):
     )
 
     def is_committed():
-        with peer(cluster, cluster.coordinator(group)) as coordinator:
+        with connect(cluster, cluster.coordinator(group)) as coordinator:
             return not coordinator.call(request, 8).topics[0].partitions[0].error_code
 
-    until(is_committed)
+    wait_until(is_committed)
 
 
 def test_traffic_is_counted_once_and_copies_are_not_bytes_out(cluster):
@@ -80,41 +97,48 @@ def test_traffic_is_counted_once_and_copies_are_not_bytes_out(cluster):
     assert not produce(cluster, "traffic", batch).error_code
     from_the_future = build_batch([(1 << 62, None, b"x", ())])
     assert produce(cluster, "traffic", from_the_future).error_code == ErrorCode.INVALID_TIMESTAMP
-    with peer(cluster, cluster.leader("traffic")) as leader:
+    with connect(cluster, cluster.leader("traffic")) as leader:
         for offset in (0, 0, 99):
             Topic(leader, "traffic").fetch(offset)
-    found = scrape(cluster)
-    expected = {
-        "bytesin": len(batch),
-        "messagesin": 7,
-        "bytesout": 2 * len(batch),
-        "replicationbytesout": 2 * len(batch),
-        "totalproducerequests": 2,
-        "failedproducerequests": 1,
-        "failedfetchrequests": 0,
-    }
-    counted = {n: sum(found.values(f"{TRAFFIC}{n}_total", topic="traffic")) for n in expected}
-    assert counted == expected
-    assert found.values("kafka_log_log_size", topic="traffic") == [len(batch)] * 3
-    assert found.values("kafka_topic_partition_current_offset", topic="traffic") == [7]
-    assert max(found.values("kafka_network_requestmetrics_remotetimems", request="FetchFollower"))
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        expected = {
+            "bytesin": len(batch),
+            "messagesin": 7,
+            "bytesout": 2 * len(batch),
+            "replicationbytesout": 2 * len(batch),
+            "totalproducerequests": 2,
+            "failedproducerequests": 1,
+            "failedfetchrequests": 0,
+        }
+        counted = {n: sum(found.values(f"{TRAFFIC}{n}_total", topic="traffic")) for n in expected}
+        assert counted == expected
+        assert found.values("kafka_log_log_size", topic="traffic") == [len(batch)] * 3
+        assert found.values("kafka_topic_partition_current_offset", topic="traffic") == [7]
+        assert any(
+            found.values("kafka_network_requestmetrics_remotetimems", request="FetchFollower")
+        )
 
 
 def test_one_node_tells_of_each_partition_topic_and_group(cluster):
     cluster.create_topic("once", 6)
     commit(cluster, "readers", "once", [0] * 6)
-    found = scrape(cluster)
-    for name in {name for name, labels, _ in found.all if "partition" in labels}:
-        copies = 3 if name.startswith("kafka_log_log_") else 1
-        assert len(found.values(name, topic="once")) == 6 * copies, name
-    assert found.values("kafka_topic_partitions", topic="once") == [6]
-    assert found.values("kafka_brokers") == [3]
-    assert found.values("kafka_consumergroup_members", consumergroup="readers") == [0]
-    assert sorted(found.values(f"{CONTROLLER}activecontrollercount")) == [0, 0, 1]
-    assert found.values("kafka_server_raftmetrics_current_leader") == [cluster.controller()] * 3
-    assert (
-        len(found.values("kafka_server_raftmetrics_current_state", current_state="follower")) == 2
-    )
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        for name in {name for name, labels, _ in found.all if "partition" in labels}:
+            copies = 3 if name.startswith("kafka_log_log_") else 1
+            assert len(found.values(name, topic="once")) == 6 * copies, name
+        assert found.values("kafka_topic_partitions", topic="once") == [6]
+        assert found.values("kafka_brokers") == [3]
+        assert found.values("kafka_consumergroup_members", consumergroup="readers") == [0]
+        assert sorted(found.values(f"{CONTROLLER}activecontrollercount")) == [0, 0, 1]
+        assert found.values("kafka_server_raftmetrics_current_leader") == [cluster.controller()] * 3
+        assert (
+            len(found.values("kafka_server_raftmetrics_current_state", current_state="follower"))
+            == 2
+        )
 
 
 def test_lag_is_against_the_ends_on_all_brokers_and_never_negative(cluster):
@@ -123,13 +147,19 @@ def test_lag_is_against_the_ends_on_all_brokers_and_never_negative(cluster):
     for partition in range(3):
         produce(cluster, "lag", batch_of(10), partition)
     commit(cluster, group, "lag", [1, 10, 12])
-    found = scrape(cluster)
-    assert found.values("kafka_consumergroup_lag", consumergroup=group) == [9, 0, 0]
-    assert found.values("kafka_consumergroup_lag_sum", consumergroup=group, topic="lag") == [9]
-    assert found.values("kafka_consumergroup_current_offset_sum", consumergroup=group) == [23]
-    until(lambda: scrape(cluster).values("kafka_consumer_lag_millis", consumergroup=group)[0])
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        assert found.values("kafka_consumergroup_lag", consumergroup=group) == [9, 0, 0]
+        assert found.values("kafka_consumergroup_lag_sum", consumergroup=group, topic="lag") == [9]
+        assert found.values("kafka_consumergroup_current_offset_sum", consumergroup=group) == [23]
+
+    def lag_ms():
+        return scrape(cluster).values("kafka_consumer_lag_millis", consumergroup=group)
+
+    wait_until(lag_ms, any)
     commit(cluster, group, "lag", [10])
-    assert scrape(cluster).values("kafka_consumer_lag_millis", consumergroup=group) == [0]
+    wait_until(lag_ms, lambda values: values == [0])
 
 
 def test_what_is_deleted_goes_away_and_sums_do_not_fall(cluster):
@@ -137,10 +167,10 @@ def test_what_is_deleted_goes_away_and_sums_do_not_fall(cluster):
     produce(cluster, "gone", batch_of(1))
     commit(cluster, "gone", "gone", [0])
     before = sum(scrape(cluster).values(f"{TRAFFIC}bytesin_total", topic=""))
-    with peer(cluster, cluster.coordinator("gone")) as coordinator:
+    with connect(cluster, cluster.coordinator("gone")) as coordinator:
         coordinator.call(DeleteGroupsRequest(groups_names=["gone"]), 2)
         coordinator.delete_topic("gone")
-    until(lambda: not any("gone" in labels.values() for _, labels, _ in scrape(cluster).all))
+    wait_until(lambda: not any("gone" in labels.values() for _, labels, _ in scrape(cluster).all))
     assert sum(scrape(cluster).values(f"{TRAFFIC}bytesin_total", topic="")) >= before
 
 
@@ -150,10 +180,12 @@ def test_a_broker_that_hangs_leaves_only_its_part_of_the_lag_unknown(cluster):
     hung = min({1, 2, 3} - {cluster.coordinator("waiting"), cluster.controller()})
     led = [each for each in range(3) if cluster.leader("hung", each) == hung]
     with cluster.faults.pause(hung):
-        found = scrape(cluster, hung)
-    assert len(found.values("kafka_consumergroup_current_offset", topic="hung")) == 3
-    assert len(found.values("kafka_consumergroup_lag", topic="hung")) == 3 - len(led) < 3
-    assert found.values("kafka_consumergroup_lag_sum", topic="hung") == []
+
+        @wait_for_metrics(cluster, hung)
+        def check(found):
+            assert len(found.values("kafka_consumergroup_current_offset", topic="hung")) == 3
+            assert len(found.values("kafka_consumergroup_lag", topic="hung")) == 3 - len(led) < 3
+            assert found.values("kafka_consumergroup_lag_sum", topic="hung") == []
 
 
 def test_a_dead_broker_shows_as_offline_and_under_replicated_partitions(cluster):
@@ -170,16 +202,17 @@ def test_a_dead_broker_shows_as_offline_and_under_replicated_partitions(cluster)
             ("kafka_cluster_partition_underreplicated", "triple"): 3,
         }
 
-        def sums():
-            found = scrape(cluster, dead)
-            return {key: sum(found.values(key[0], topic=key[1])) for key in wanted}
+        @wait_for_metrics(cluster, dead)
+        def check(found):
+            assert {key: sum(found.values(key[0], topic=key[1])) for key in wanted} == wanted
+            assert found.values(LEADER, topic="single").count(-1) == 1
+            assert sum(found.values(f"{REPLICAS}isrshrinks_total")) >= 2
 
-        until(lambda: sums() == wanted)
-        found = scrape(cluster, dead)
-        assert found.values(LEADER, topic="single").count(-1) == 1
-        assert sum(found.values(f"{REPLICAS}isrshrinks_total")) >= 2
-    until(lambda: sum(scrape(cluster).values(f"{REPLICAS}isrexpands_total")) >= 3)
-    assert get(cluster.metrics_addresses[dead], "/readyz") == (200, "ok\n")
+    wait_until(
+        lambda: sum(scrape(cluster).values(f"{REPLICAS}isrexpands_total")) >= 3,
+        tolerate=ConnectionError,
+    )
+    wait_until(lambda: get(cluster.metrics_addresses[dead], "/readyz") == (200, "ok\n"))
 
 
 def test_an_unclean_election_is_counted_once():
@@ -190,14 +223,18 @@ def test_an_unclean_election_is_counted_once():
         topic = CreatableTopic(
             name="t", num_partitions=-1, replication_factor=-1, assignments=[beside_the_voters]
         )
-        with peer(cluster, 1) as admin:
+        with connect(cluster, 1) as admin:
             admin.call(CreateTopicsRequest(topics=[topic], timeout_ms=60_000), 7)
+        wait_until(lambda: scrape(cluster).values(ISR, topic="t") == [2])
         with cluster.faults.kill(5):
-            until(lambda: scrape(cluster, 5).values(ISR, topic="t") == [1])
+            wait_until(lambda: scrape(cluster, 5).values(ISR, topic="t") == [1])
             cluster.faults.kill(4)
-            until(lambda: scrape(cluster, 4, 5).values(LEADER, topic="t") == [-1])
+            wait_until(lambda: scrape(cluster, 4, 5).values(LEADER, topic="t") == [-1])
             assert scrape(cluster, 4, 5).values(name) == [0, 0, 0]
-        until(lambda: scrape(cluster, 4).values(LEADER, topic="t") == [5])
+        wait_until(
+            lambda: scrape(cluster, 4).values(LEADER, topic="t") == [5], tolerate=ConnectionError
+        )
+        wait_until(lambda: any(scrape(cluster, 4).values(name)))
         assert sorted(scrape(cluster, 4).values(name)) == [0, 0, 1]
 
 
@@ -217,10 +254,10 @@ async def test_the_backlog_of_a_queue_is_what_is_neither_finished_nor_deleted(cl
         assert scrape(cluster).values("kafka_consumergroup_members", consumergroup="workers") == [1]
     for partition in range(3):
         produce(cluster, "jobs", batch_of(4 + partition), partition)
-    until(lambda: backlog() == [4, 5, 6])
+    wait_until(lambda: backlog() == [4, 5, 6])
     async with Admin(cluster.bootstrap) as admin:
         await admin.delete_records({TopicPartition("jobs", index): 8 for index in range(3)})
-    until(lambda: backlog() == [1, 2, 3])
+    wait_until(lambda: backlog() == [1, 2, 3])
 
 
 def test_a_streams_group_has_members_and_lag(cluster):
@@ -238,8 +275,10 @@ def test_a_streams_group_has_members_and_lag(cluster):
         standby_tasks=[],
         warmup_tasks=[],
     )
-    with peer(cluster, cluster.coordinator("app")) as coordinator:
+    with connect(cluster, cluster.coordinator("app")) as coordinator:
         assert not coordinator.call(joining, 0).error_code
-    found = scrape(cluster)
-    assert found.values("kafka_consumergroup_members", consumergroup="app") == [1]
-    assert found.values("kafka_consumergroup_lag", consumergroup="app") == [3]
+
+    @wait_for_metrics(cluster)
+    def check(found):
+        assert found.values("kafka_consumergroup_members", consumergroup="app") == [1]
+        assert found.values("kafka_consumergroup_lag", consumergroup="app") == [3]

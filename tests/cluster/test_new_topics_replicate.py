@@ -20,4 +20,4 @@ def test_followers_that_ask_before_the_leader_knows_the_topic_stay_in_sync(tmp_p
             cluster.ask(CreateTopicsRequest(topics=[topic], timeout_ms=10_000), 7)
         # Whoever was not counted is found to lag by then, and would never be counted again.
         time.sleep(2 * LAG_MAX_S)
-        cluster.wait_in_sync(*names, timeout_s=30)
+        cluster.wait_in_sync(*names)

@@ -8,7 +8,8 @@ import sys
 import pytest
 from harness.broker import PROJECT, RunningBroker, free_port
 from harness.cluster import RunningCluster
-from harness.metrics import Samples, get, until
+from harness.metrics import Samples, get
+from harness.waiting import wait_until
 
 STATE = "kafka_server_kafkaserver_brokerstate"
 ROLE = "kafka_server_raftmetrics_current_state"
@@ -25,6 +26,14 @@ def systemd(request, tmp_path_factory, monkeypatch):
         listening.settimeout(60)
         monkeypatch.setenv("NOTIFY_SOCKET", name if request.param == "path" else f"@{name}")
         yield listening
+
+
+def wait_for_readiness(address, status, text=""):
+    wait_until(
+        lambda: get(address, "/readyz"),
+        lambda response: response[0] == status and text in response[1],
+        tolerate=ConnectionError,
+    )
 
 
 def heard_until(systemd, line):
@@ -67,6 +76,7 @@ def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, 
             for _ in range(2):
                 assert "READY=1" not in heard_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
             why = "starting: opens its directories and the metadata log\n"
+            wait_for_readiness(address, 503, why)
             assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
             assert Samples([address]).values(STATE) == [1]
         finally:
@@ -79,12 +89,8 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
     at = {node: f"127.0.0.1:{free_port()}" for node in cluster.nodes}
     of_role = {
         combined: {},
-        controller: {
-            "process.roles": "controller",
-            "listeners": f"CONTROLLER://{controller.controller_address}",
-            "advertised.listeners": f"CONTROLLER://{controller.controller_address}",
-        },
-        broker: {"process.roles": "broker", "listeners": f"PLAINTEXT://{broker.bootstrap}"},
+        controller: controller.listener_settings(roles="controller"),
+        broker: broker.listener_settings(roles="broker"),
     }
     shared = {"controller.quorum.voters": f"{combined.as_voter},{controller.as_voter}"}
     for node, own in of_role.items():
@@ -94,11 +100,12 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         controller.spawn()
         broker.spawn()
         for node, why in ((controller, "a leader of the quorum"), (broker, "a controller")):
-            until(lambda node=node, why=why: f"waits for {why}" in get(at[node], "/readyz")[1])
+            wait_for_readiness(at[node], 503, f"waits for {why}")
             assert (get(at[node], "/livez")[0], get(at[node], "/readyz")[0]) == (200, 503)
         assert Samples([at[broker]]).values("kafka_server_raftmetrics_current_leader") == [-1]
         combined.spawn()
-        until(lambda: all(get(address, "/readyz")[0] == 200 for address in at.values()))
+        for address in at.values():
+            wait_for_readiness(address, 200)
         found = Samples(at.values())
         assert found.values(STATE) == [3, 3]
         assert found.values(ROLE, current_state="observer", instance=at[broker]) == [1]
@@ -107,7 +114,7 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         controller.pause()
         assert get(at[broker], "/readyz")[0] == 200
         broker.process.terminate()  # nobody answers its wish to hand over
-        until(lambda: get(at[broker], "/readyz") == (503, "stopping: hands its partitions over\n"))
+        wait_for_readiness(at[broker], 503, "stopping: hands its partitions over\n")
     finally:
         cluster.kill()
 

@@ -18,6 +18,7 @@ from harness.clients import (
     librdkafka_sends_plain,
 )
 from harness.segments import stored_codecs
+from harness.waiting import wait_until
 
 TIMESTAMP_MS = 1_700_000_000_123
 
@@ -126,13 +127,16 @@ def test_a_topic_is_created_and_deleted_by_an_admin_client(shared_broker: Runnin
     admin = AdminClient({"bootstrap.servers": shared_broker.bootstrap})
     created = admin.create_topics([NewTopic("administered", 3, 1, config={"retention.ms": "9000"})])
     created["administered"].result(30)
-    assert len(admin.list_topics("administered", 30).topics["administered"].partitions) == 3
+    topics = wait_until(
+        lambda: admin.list_topics(timeout=30).topics, lambda found: "administered" in found
+    )
+    assert len(topics["administered"].partitions) == 3
     again = admin.create_topics([NewTopic("administered", 3, 1)])["administered"]
     with pytest.raises(confluent_kafka.KafkaException) as refused:
         again.result(30)
     assert refused.value.args[0].code() == confluent_kafka.KafkaError.TOPIC_ALREADY_EXISTS
     admin.delete_topics(["administered"])["administered"].result(30)
-    assert "administered" not in admin.list_topics(timeout=30).topics
+    wait_until(lambda: "administered" not in admin.list_topics(timeout=30).topics)
 
 
 @each_client

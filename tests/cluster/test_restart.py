@@ -7,6 +7,7 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.clients import CODECS, PYTHON_CLIENTS, Keyed, by_partition
 from harness.peer import Peer, Topic, batch_of, records_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -56,18 +57,17 @@ def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker
         }
     )
     total, more = 30_000, 10_000
-    half_acknowledged = threading.Event()
+    partly_acknowledged = threading.Event()
 
     def delivered(error: object, message: confluent_kafka.Message) -> None:
         if error is not None:
             failures.append(error)
         elif (message.offset() or 0) > total // 4:
-            half_acknowledged.set()
+            partly_acknowledged.set()
 
     for n in range(total):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
-    while not half_acknowledged.is_set():
-        producer.poll(0.01)
+    wait_until(lambda: producer.poll(0.01) and partly_acknowledged.is_set(), interval_s=0)
     # However slow this process is: what has just been produced cannot all be acknowledged yet.
     for n in range(total, total + more):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
@@ -128,5 +128,6 @@ def test_deleted_records_stay_deleted_after_a_kill(own_broker: RunningBroker) ->
     own_broker.start()
     with Peer(own_broker.host, own_broker.port, timeout_s=60) as peer:
         topic.peer = peer
+        assert peer.end_offset(TOPIC) == 5
         assert topic.fetch(2).error_code == OFFSET_OUT_OF_RANGE
         assert [record.value for record in records_of(topic.fetch(3).records)] == [b"3", b"4"]

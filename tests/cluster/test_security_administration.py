@@ -1,17 +1,16 @@
 """Users, ACLs and quotas by the SDK's admin client and by the commands, logged in with SASL."""
 
-import asyncio
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from harness.broker import PROJECT, RunningBroker, free_port
+from harness.broker import PROJECT, Listener, RunningBroker, free_port
 from harness.documents import load_examples
+from harness.waiting import TIMEOUT_S, eventually, wait_until
 
 from minikafka_client import (
     Acl,
@@ -29,7 +28,6 @@ from minikafka_client import (
 )
 
 LOGIN = "org.apache.kafka.common.security"
-DEADLINE_S = 60
 
 
 class Secured(NamedTuple):
@@ -44,47 +42,43 @@ class Secured(NamedTuple):
         command = [sys.executable, "-m", "minikafka.cli.main", *words.split(), "--json"]
         command += ["-b", self.sasl, "--command-config", str(self.properties)]
         done = subprocess.run(
-            command, input=stdin, capture_output=True, text=True, timeout=DEADLINE_S, cwd=PROJECT
+            command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S, cwd=PROJECT
         )
         assert done.returncode == code, done.stderr
         return done.stderr if code else json.loads(done.stdout)
 
-    def until(self, words: str, expected: Any) -> None:
-        """A broker shows a change a moment after the controller has made it."""
-        deadline = time.monotonic() + DEADLINE_S
-        while (found := self.run(words)) != expected:
-            assert time.monotonic() < deadline, found
+    def wait_for_output(self, words: str, expected: Any) -> None:
+        """Repeat a command until it prints `expected`. A broker lags behind the controller."""
+        wait_until(lambda: self.run(words), lambda found: found == expected, what=words)
 
-    async def until_login(self, user: str, password: str, mechanism: str, *, works: bool) -> None:
+    async def wait_for_login(
+        self, user: str, password: str, mechanism: str, *, works: bool
+    ) -> None:
         options: Any = {
             "security_protocol": "SASL_PLAINTEXT",
             "sasl_mechanism": mechanism,
             "sasl_username": user,
             "sasl_password": password,
         }
-        async with asyncio.timeout(DEADLINE_S):
-            while True:
-                try:
-                    async with Admin(self.sasl, **options):
-                        has_worked = True
-                except AuthenticationError:
-                    has_worked = False
-                if has_worked == works:
-                    return
+
+        async def authenticates() -> bool:
+            try:
+                async with Admin(self.sasl, **options):
+                    return True
+            except AuthenticationError:
+                return False
+
+        await eventually(authenticates, lambda succeeded: succeeded == works)
 
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
-    broker, sasl = RunningBroker(tmp_path_factory.mktemp("secured")), f"127.0.0.1:{free_port()}"
-    advertised = f"PLAINTEXT://{broker.bootstrap},SASL_PLAINTEXT://{sasl}"
+    broker, port = RunningBroker(tmp_path_factory.mktemp("secured")), free_port()
     plain, scram = f"{LOGIN}.plain.PlainLoginModule", f"{LOGIN}.scram.ScramLoginModule"
     prefix = "listener.name.sasl_plaintext"
     broker.configure(
         {
-            "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
-            "advertised.listeners": advertised,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
-            "SASL_PLAINTEXT:SASL_PLAINTEXT",
+            **broker.listener_settings(Listener("SASL_PLAINTEXT", port, "SASL_PLAINTEXT")),
             "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
             f"{prefix}.plain.sasl.jaas.config": f'{plain} required user_root="secret";',
             f"{prefix}.scram-sha-256.sasl.jaas.config": f"{scram} required;",
@@ -99,20 +93,20 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
         f'sasl.jaas.config={plain} required username="root" password="secret";\n'
     )
     with broker:
-        yield Secured(broker.bootstrap, sasl, properties)
+        yield Secured(broker.bootstrap, f"{broker.host}:{port}", properties)
 
 
 async def test_the_example_of_the_manual(secured: Secured) -> None:
     examples, mechanism = load_examples("client/admin.md"), "SCRAM-SHA-512"
     async with Admin(secured.open) as admin:
         await examples.let_in(admin, "dora", "süß")
-        await secured.until_login("dora", "süß", mechanism, works=True)
+        await secured.wait_for_login("dora", "süß", mechanism, works=True)
         assert await admin.describe_scram_credentials(["dora"]) == {"dora": {mechanism: 4096}}
         assert await admin.describe_scram_credentials([]) == {}
         assert await examples.shut_out(admin, "dora") == [
             Acl(AclResourceType.TOPIC, "visits", "User:dora", AclOperation.WRITE)
         ]
-        await secured.until_login("dora", "süß", mechanism, works=False)
+        await secured.wait_for_login("dora", "süß", mechanism, works=False)
         with pytest.raises(BrokerError) as raised:
             await admin.delete_scram_credential("dora", mechanism)
         assert raised.value.code == ErrorCode.RESOURCE_NOT_FOUND
@@ -127,11 +121,9 @@ async def test_filters_and_refusals(secured: Secured) -> None:
         pattern_type=PatternType.PREFIXED,
     )
     applying = AclFilter(AclResourceType.GROUP, "sdk-a", pattern_type=PatternType.MATCH)
-    async with Admin(secured.open) as admin, asyncio.timeout(DEADLINE_S):
+    async with Admin(secured.open) as admin:
         await admin.create_acls([exact, prefixed])
-        found: list[Acl] = []
-        while len(found) < 2:
-            found = await admin.describe_acls(applying)
+        found = await eventually(lambda: admin.describe_acls(applying), lambda acls: len(acls) >= 2)
         assert found == [prefixed, exact]
         assert await admin.describe_acls(AclFilter(resource_name="sdk-a")) == [exact]
         assert await admin.delete_acls([]) == []
@@ -151,14 +143,14 @@ async def test_the_users_command(secured: Secured, tmp_path: Path) -> None:
     assert secured.run("users set eve", stdin="one two\n") == {"user": "eve", "mechanisms": both}
     (file := tmp_path / "password").write_text("three\r\n")
     secured.run(f"users set eve -m scram-sha-512 --iterations 5000 --password-file {file}")
-    await secured.until_login("eve", "three", both[1], works=True)
-    await secured.until_login("eve", "one two", both[0], works=True)
+    await secured.wait_for_login("eve", "three", both[1], works=True)
+    await secured.wait_for_login("eve", "one two", both[0], works=True)
     assert secured.run("users list eve") == [
         {"user": "eve", "mechanism": mechanism, "iterations": iterations}
         for mechanism, iterations in zip(both, (4096, 5000), strict=True)
     ]
     assert secured.run("users delete eve")["mechanisms"] == both
-    await secured.until_login("eve", "three", both[1], works=False)
+    await secured.wait_for_login("eve", "three", both[1], works=False)
     assert "password is empty" in secured.run("users set eve", code=2)
 
 
@@ -176,7 +168,9 @@ def test_the_acls_command(secured: Secured) -> None:
     assert [list(each.values()) for each in denied] == [
         ["TOPIC", "cli-", "PREFIXED", "User:*", "127.0.0.2", "ALTER_CONFIGS", "DENY"]
     ]
-    secured.until("acls list --topic cli-t --resource-pattern-type match", denied + added[:4])
+    secured.wait_for_output(
+        "acls list --topic cli-t --resource-pattern-type match", denied + added[:4]
+    )
     assert secured.run("acls list --principal User:fay") == added
     assert "on what?" in secured.run("acls remove", code=2)
     assert "of whom?" in secured.run("acls remove --topic cli-t --operation Read", code=2)
@@ -189,8 +183,8 @@ def test_the_quotas_command(secured: Secured) -> None:
     whose, entity = "--user gil --client-id-defaults", {"user": "gil", "client-id": None}
     secured.run(f"quotas alter {whose} --set producer_byte_rate=1e6 --set request_percentage=2.5")
     quotas = {"producer_byte_rate": 1_000_000, "request_percentage": 2.5}
-    secured.until("quotas describe --user gil", [{"entity": entity, "quotas": quotas}])
+    secured.wait_for_output("quotas describe --user gil", [{"entity": entity, "quotas": quotas}])
     secured.run(f"quotas alter {whose} --delete producer_byte_rate --delete request_percentage")
-    secured.until(f"quotas describe {whose}", [])
+    secured.wait_for_output(f"quotas describe {whose}", [])
     assert "wants a number" in secured.run(f"quotas alter {whose} --set a=nan", code=2)
     assert "INVALID_REQUEST" in secured.run(f"quotas alter {whose} --set nothing=1", code=1)

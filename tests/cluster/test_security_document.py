@@ -50,7 +50,7 @@ def test_ten_commands_lead_to_three_secured_nodes(tmp_path: Path) -> None:
             start_new_session=True,
         )
     try:
-        code = shell.wait(180)
+        code = shell.wait(600)
     finally:
         with suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)

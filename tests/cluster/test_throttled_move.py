@@ -31,7 +31,8 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
             topic = Topic(peer, "moved")
             for _ in range(CHUNKS):
                 assert topic.produce(batch_of(b"x" * CHUNK)).error_code == 0
-            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
+            # At first the move is so slow that it cannot finish while the test checks the ISR.
+            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", 1000)
             replicas = "leader.replication.throttled.replicas"
             set_config(cluster, TOPIC_RESOURCE, "moved", replicas, "0:1")
             began = time.monotonic()
@@ -40,10 +41,12 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
                 partitions=[ReassignablePartition(partition_index=0, replicas=[1, 2, 3])],
             )
             cluster.ask(AlterPartitionReassignmentsRequest(topics=[move], timeout_ms=10_000), 0)
+            cluster.wait_for_partitions("the move", ["moved"], lambda each: 3 in each.replica_nodes)
             # Who is in sync already is not held back.
             assert topic.produce(batch_of(b"beside")).error_code == 0
             assert cluster.partition("moved").isr_nodes == [1, 2]
-            cluster.wait_in_sync("moved", count=3, timeout_s=60)
+            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
+            cluster.wait_in_sync("moved", count=3)
             took_s = time.monotonic() - began
     # The last chunk may come at once.
     assert took_s > (CHUNKS - 1) * CHUNK / RATE * 0.9

@@ -6,10 +6,11 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, Software, free_port
+from harness.broker import Listener, RunningBroker, Software, free_port
 from harness.certificates import Identity, client_context, jks
 from harness.cluster import RunningCluster
 from harness.peer import Peer
+from harness.waiting import eventually
 
 from minikafka_client import Admin, BrokerError, Consumer, Producer, ResourceType
 
@@ -27,11 +28,8 @@ def secure(cluster: RunningCluster, directory: Path) -> list[int]:
     for node, port in zip(cluster.nodes, ports, strict=True):
         store = node.directory / "node.jks"
         store.write_bytes(jks("hush-store", [Identity(f"CN=node-{node.node_id}", ROOT)]))
-        advertised = f"PLAINTEXT://{node.bootstrap},SSL://127.0.0.1:{port}"
         secured = {
-            "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
-            "advertised.listeners": advertised,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:SSL",
+            **node.listener_settings(Listener("SSL", port, "SSL"), controller_protocol="SSL"),
             "inter.broker.listener.name": "SSL",
             "ssl.keystore.location": str(store),
             "ssl.keystore.password": "hush-store",
@@ -59,14 +57,13 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
     with cluster:
         cluster.create_topic("orders", partitions=3)
         renewed, store = Identity("CN=node-0", ROOT), cluster[0].directory / "node.jks"
-        async with Admin(bootstrap, ssl=context) as admin, asyncio.timeout(60):
+        async with Admin(bootstrap, ssl=context) as admin:
             store.write_bytes(jks("hush-other", [renewed]))
             with pytest.raises(BrokerError, match=r"INVALID_REQUEST.*password is wrong"):
                 await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
             store.write_bytes(jks("hush-store", [renewed]))
             await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
-            while await shown() != renewed.der:  # noqa: ASYNC110  # nothing tells of it
-                await asyncio.sleep(0.05)
+            await eventually(shown, lambda certificate: certificate == renewed.der)
             described = await admin.describe_configs(ResourceType.BROKER, 0)
             assert "hush" not in repr(described)
             assert described["ssl.keystore.password"].value is None
@@ -92,11 +89,12 @@ async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_r
     tmp_path: Path,
 ) -> None:
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
-    others = f"PLAINTEXT://{broker.bootstrap},CONTROLLER://127.0.0.1:{broker.controller_port}"
-    listeners = {"listeners": f"{others},SSL://127.0.0.1:{port}"}
-    protocols = {
-        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
-    }
+    with_tls = broker.listener_settings(Listener("SSL", port, "SSL"))
+    others, listeners = (
+        broker.listener_settings()["listeners"],
+        {"listeners": with_tls["listeners"]},
+    )
+    protocols = {"listener.security.protocol.map": with_tls["listener.security.protocol.map"]}
     key = {"ssl.keystore.location": Identity("CN=node", ROOT).write_pem(tmp_path / "node.pem")}
     broker.configure(listeners | protocols | key)
     (trusted := tmp_path / "trusted.pem").write_text(ROOT.pem)

@@ -9,10 +9,11 @@ from cluster.test_cli import Tools
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 
-TIMEOUT_S = 30
+TRANSACTION_TIMEOUT_MS = 300_000  # Tests run commands while a transaction is open.
 
 
 def producer(broker: RunningBroker, transactional_id: str, **settings: Any) -> Producer:
@@ -20,7 +21,7 @@ def producer(broker: RunningBroker, transactional_id: str, **settings: Any) -> P
         {
             "bootstrap.servers": broker.bootstrap,
             "transactional.id": transactional_id,
-            "transaction.timeout.ms": 20_000,
+            "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
             **{key.replace("_", "."): value for key, value in settings.items()},
         }
     )
@@ -52,7 +53,17 @@ def messages(reader: Consumer) -> Iterator[Any]:
         yield message
 
 
+def wait_for_markers(broker: RunningBroker, topic: str) -> None:
+    """Wait until no transaction is open. The coordinator writes markers after it has responded."""
+    with Peer(broker.host, broker.port) as peer:
+        wait_until(
+            lambda: Topic(peer, topic).fetch(0),
+            lambda found: not found.error_code and found.last_stable_offset == found.high_watermark,
+        )
+
+
 def read(broker: RunningBroker, topic: str, isolation: str = "read_committed") -> list[bytes]:
+    wait_for_markers(broker, topic)
     reader = consumer(broker, "reader", isolation)
     reader.assign([TopicPartition(topic, 0, 0)])
     try:
@@ -181,7 +192,7 @@ def test_a_cluster_keeps_its_levels_and_is_told_of_higher_ones(own_broker: Runni
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] in (0, None)
     command = "minikafka cluster features --upgrade transaction.version=2"
-    assert own_broker.output_tail().count(command) == 1
+    assert own_broker.wait_for_output(command).count(command) == 1
     tools.run(*command.split()[1:])
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] == 2
@@ -200,7 +211,7 @@ def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> 
     writer.flush(TIMEOUT_S)
     (described,) = tools.json("transactions", "describe", "shown")
     assert (described["state"], described["partitions"]) == ("Ongoing", [[topic, 0]])
-    assert described["timeoutMs"] == 20_000
+    assert described["timeoutMs"] == TRANSACTION_TIMEOUT_MS
     assert tools.json("transactions", "find-hanging", "--longer-than", "0") == []
     writer.commit_transaction(TIMEOUT_S)
     header, row = tools.out("transactions", "list", "--id-pattern", "shown").splitlines()
@@ -227,8 +238,11 @@ def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) 
             base_sequence=0,
             transactional=True,
         )
-        written = topic.produce(batch, 11, transactional_id="culprit")
-        assert written.error_code == 0, "nobody asked the coordinator"
+        wait_until(
+            lambda: topic.produce(batch, 11, transactional_id="culprit"),
+            lambda written: written.error_code == 0,
+            what="the leader to accept the batch without verifying the transaction",
+        )
     (hanging,) = tools.json("transactions", "find-hanging", "--longer-than", "0")
     assert (hanging["topic"], hanging["partition"], hanging["startOffset"]) == ("txn-hangs", 0, 0)
     place = ("txn-hangs", "0", "--start-offset")

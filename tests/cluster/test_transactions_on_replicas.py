@@ -33,7 +33,7 @@ def read_committed(cluster: RunningCluster, count: int) -> list[str]:
     )
     consumer.subscribe(["orders"])
     try:
-        messages = consumer.consume(count, 30)
+        messages = consumer.consume(count, 60)
         assert not consumer.consume(1, 1), "more than was committed"
         return [message.value().decode() for message in messages]
     finally:

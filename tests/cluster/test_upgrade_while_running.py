@@ -13,7 +13,7 @@ import pytest
 from harness.any_message import error_codes, request_of
 from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -23,7 +23,6 @@ from minikafka.records.compression import CODEC_MODULES, Codec
 from minikafka.server.api.served_apis import served_apis
 
 OTHER_VERSION = "raise ImportError('this is another version')\n"
-PATIENCE_S = 60.0
 ACLS = {ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS}
 
 
@@ -103,5 +102,5 @@ def test_a_consumer_reads_on(broker: RunningBroker, installed: Path) -> None:
             replace(installed)
             for codec in (Codec.LZ4, Codec.ZSTD):
                 assert topic.produce(batch(codec)).error_code == ErrorCode.NONE
-            assert consumer.communicate(timeout=PATIENCE_S)[0] == b"value\n" * 2
+            assert consumer.communicate(timeout=TIMEOUT_S)[0] == b"value\n" * 2
             assert consumer.returncode == 0

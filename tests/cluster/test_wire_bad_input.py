@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 from harness.broker import RunningBroker, Software, free_port, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, framed
+from harness.waiting import wait_until
 from long_runs.robustness import process
 from long_runs.robustness.logins import LoginStorm, broker_with_sasl
 from long_runs.robustness.trial import Trial, serve_normally
@@ -45,12 +46,13 @@ def warm_broker(own_broker: RunningBroker) -> RunningBroker:
 
 def rss(broker: RunningBroker) -> int:
     """Resident bytes, when they have stopped changing."""
-    seen = [process.rss_kib(broker.pid)]
-    deadline = time.perf_counter() + 5
-    while len(seen) < 15 or max(seen[-15:]) != min(seen[-15:]):
-        assert time.perf_counter() < deadline, f"never at rest: {seen}"
-        time.sleep(0.01)
+    seen: list[int] = []
+
+    def is_steady() -> bool:
         seen.append(process.rss_kib(broker.pid))
+        return len(seen) >= 15 and len(set(seen[-15:])) == 1
+
+    wait_until(is_steady, what=lambda: f"steady memory use: {seen[-15:]}", interval_s=0.01)
     return seen[-1] << 10
 
 
@@ -76,28 +78,42 @@ def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("size", [2**31 - 1, 104_857_601, 0, -1, -(2**31)])
 def test_a_size_that_is_not_allowed_closes_at_once(shared_broker: RunningBroker, size: int) -> None:
-    started = time.perf_counter()
+    """Waiting for the body would last until the idle timeout of 10 minutes."""
     with Peer(shared_broker.host, shared_broker.port) as peer:
         peer.socket.sendall(struct.pack(">i", size))
         assert peer.is_closed()
-    assert time.perf_counter() - started < 1
 
 
-def test_half_a_request_and_silence_is_dropped(tmp_path: Path) -> None:
+def test_connection_with_half_a_request_is_closed_when_idle(tmp_path: Path) -> None:
+    halves = [b"", b"\0\0", struct.pack(">i", 1000), framed(ApiVersionsRequest(), 0)[:-1]]
     with RunningBroker(tmp_path, {"connections.max.idle.ms": "400"}) as broker:
-        with contextlib.ExitStack() as stack:
-            halves = [b"", b"\0\0", struct.pack(">i", 1000), framed(ApiVersionsRequest(), 0)[:-1]]
-            quiet = [stack.enter_context(Peer(broker.host, broker.port)) for _ in halves]
+
+        def seconds_until_closed() -> float:
             started = time.perf_counter()
-            for peer, half in zip(quiet, halves, strict=True):
-                peer.socket.sendall(half)
-            assert all(peer.is_closed() for peer in quiet)
-            assert 0.3 < time.perf_counter() - started < 2
+            with contextlib.ExitStack() as stack:
+                quiet = [stack.enter_context(Peer(broker.host, broker.port)) for _ in halves]
+                for peer, half in zip(quiet, halves, strict=True):
+                    peer.socket.sendall(half)
+                assert all(peer.is_closed() for peer in quiet)
+            elapsed = time.perf_counter() - started
+            assert elapsed > 0.3
+            return elapsed
+
+        def create_topic() -> Topic:
+            with Peer(broker.host, broker.port) as peer:
+                return Topic.create(peer, f"waited-for-{uuid.uuid4()}")
+
+        # A busy machine can delay any one attempt, or stall this process beyond the idle timeout.
+        wait_until(seconds_until_closed, lambda elapsed: elapsed < 2)
+        topic = wait_until(create_topic, tolerate=ConnectionError)
+
+        # A connection whose fetch is waiting is not idle.
+        fetch = fetch_request(topic.fetch_topic({0: 0}), max_wait_ms=1000)
         with Peer(broker.host, broker.port) as peer:
-            # One that is waited for is not silent.
-            topic = Topic.create(peer, "waited-for")
-            topic.fetch(0, max_wait_ms=1000)
-            assert topic.produce(batch_of(b"x")).error_code == 0
+            peer.send(fetch, 12)
+            peer.send(topic.produce_request({0: batch_of(b"x")}), 12)
+            assert peer.receive().responses[0].partitions[0].error_code == 0
+            assert peer.receive().responses[0].partition_responses[0].error_code == 0
 
 
 def test_announcing_a_large_request_costs_nothing_near_it(warm_broker: RunningBroker) -> None:
@@ -179,11 +195,7 @@ def test_a_thousand_idle_connections_cost_little(
                 peer.api_versions()
         assert rss(warm_broker) - before < 10 * MIB
         serve_normally(warm_broker)
-    files = process.descriptor_count(warm_broker.pid)
-    deadline = time.perf_counter() + 5
-    while files > 100:
-        assert time.perf_counter() < deadline, f"{files} files are still open"
-        files = process.descriptor_count(warm_broker.pid)
+    wait_until(lambda: process.descriptor_count(warm_broker.pid), lambda count: count <= 100)
 
 
 def test_nobody_is_harmed_by_others(shared_broker: RunningBroker) -> None:

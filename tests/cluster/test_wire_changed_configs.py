@@ -4,7 +4,7 @@ Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -33,7 +33,6 @@ EARLIEST = -2
 MIB = 1 << 20
 HOUR_MS = 3_600_000
 NONE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD = 0, 10, 32, 87
-PATIENCE_S = 60.0
 
 
 @pytest.fixture(scope="module")
@@ -44,12 +43,6 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     }
     with RunningBroker(tmp_path_factory.mktemp("configs"), settings) as running:
         yield running
-
-
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
 
 
 @pytest.fixture
@@ -115,7 +108,7 @@ def test_compression(topic: Topic, key: str) -> None:
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             set_to(codec.name.lower())
             stored = wait_until(
-                lambda: _if(last_batch(topic, TEXT), lambda found: found.codec == codec)  # noqa: B023 - called here
+                lambda: last_batch(topic, TEXT), lambda found, codec=codec: found.codec == codec
             )
             assert stored.size_bytes < len(TEXT) // 4
             sent = build_batch([(NOW_MS, None, b"text " * 500, [])], codec=Codec.GZIP)
@@ -128,21 +121,14 @@ def test_compression(topic: Topic, key: str) -> None:
     assert last_batch(topic, TEXT).codec == Codec.NONE
 
 
-def _if(found: Any, condition: Callable[[Any], bool]) -> Any:
-    return found if condition(found) else None
-
-
 def test_compression_levels(topic: Topic) -> None:
     """A topic that is compressed harder takes less room."""
     words = b" ".join(b"%d" % (n * n * 7919 % 10_007) for n in range(20_000))
-    sizes = {}
-    set_topic(topic, compression_type="gzip")
-    for level in ("1", "9"):
-        alter(topic.peer, TOPIC, topic.name, {"compression.gzip.level": level})
-        wait_until(lambda: last_batch(topic, batch_of(b"x")).codec == Codec.GZIP)
-        time.sleep(0.3)  # nothing tells when Kafka obeys the level
-        sizes[level] = last_batch(topic, batch_of(words)).size_bytes
-    assert sizes["9"] < sizes["1"]
+    set_topic(topic, compression_type="gzip", compression_gzip_level="1")
+    batch = batch_of(words)
+    fastest = wait_until(lambda: last_batch(topic, batch), lambda found: found.codec == Codec.GZIP)
+    set_topic(topic, compression_gzip_level="9")
+    wait_until(lambda: last_batch(topic, batch).size_bytes < fastest.size_bytes)
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
@@ -158,7 +144,7 @@ def test_timestamp_type(topic: Topic, key: str) -> None:
     assert topic.produce(old).log_append_time_ms == -1
     set_to("LogAppendTime")
     try:
-        stamped = wait_until(lambda: _if(topic.produce(old), lambda a: a.log_append_time_ms >= 0))
+        stamped = wait_until(lambda: topic.produce(old), lambda a: a.log_append_time_ms >= 0)
         (stored,) = batches_of(topic.fetch(stamped.base_offset).records)
         header = read_header(stored)
         assert header.timestamp_type == 1

@@ -6,7 +6,6 @@ without root and without mocks.
 
 import resource
 import sys
-import time
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,6 +13,7 @@ from pathlib import Path
 import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
+from harness.waiting import TIMEOUT_S
 
 STORAGE_ERROR = 56
 LIMIT_BYTES = 300_000
@@ -30,12 +30,6 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
     settings = {"log.dirs": directories, "metadata.log.dir": str(tmp_path / "metadata")}
     with RunningBroker(tmp_path, settings) as running:
         yield running
-
-
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port) as connected:
-        yield connected
 
 
 @pytest.fixture
@@ -96,7 +90,7 @@ def test_without_a_directory_the_broker_ends(
     fill(topic, other)
     assert topic.peer.is_closed()
     assert broker.process is not None
-    assert broker.process.wait(10) == 1
+    assert broker.process.wait(TIMEOUT_S) == 1
     log = broker.output_file.read_text()
     assert "no log directory is left" in log
     assert "Traceback" not in log
@@ -110,9 +104,8 @@ def test_what_was_acknowledged_before_is_there_afterwards(
     count = fill(topic, failing)
     broker.kill()
     broker.start()
-    deadline = time.perf_counter() + 10
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        while (answer := topic.produce(batch_of(b"again"), partition=failing)).error_code == 6:
-            assert time.perf_counter() < deadline
+        again.end_offset(topic.name, failing)  # This waits until the broker leads the partition.
+        answer = topic.produce(batch_of(b"again"), partition=failing)
         assert (answer.error_code, answer.base_offset) == (0, count)

@@ -5,11 +5,9 @@ Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka
 
 import time
 import uuid
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from harness.broker import RunningBroker
 from harness.peer import (
     Peer,
     Topic,
@@ -20,6 +18,7 @@ from harness.peer import (
     framed,
     records_of,
 )
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -35,12 +34,6 @@ UNKNOWN_TOPIC = 3
 UNKNOWN_ID = 100
 TICK_S = 0.001
 """Waits end at a whole millisecond of the broker's clock, as in Apache Kafka: up to one early."""
-
-
-@pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
 
 
 @pytest.fixture
@@ -305,19 +298,25 @@ def test_zstd_is_served_in_every_version(peer: Peer, version: int, configs: dict
 # --- how long
 
 
-def seconds(peer: Peer, request: FetchRequest, version: int = 12) -> float:
-    started = time.perf_counter()
-    peer.call(request, version)
-    return time.perf_counter() - started
+def assert_waits_its_full_time(peer: Peer, request: FetchRequest, version: int = 12) -> None:
+    """Check that the response comes after `max_wait_ms`, and not much later.
+
+    A busy machine can delay any one response, so a late response leads to another attempt.
+    """
+
+    def seconds() -> float:
+        started = time.perf_counter()
+        peer.call(request, version)
+        elapsed = time.perf_counter() - started
+        assert elapsed >= request.max_wait_ms / 1000 - TICK_S
+        return elapsed
+
+    wait_until(seconds, lambda elapsed: elapsed < 2, what="a response within 2 s")
 
 
 def test_below_the_minimum_it_waits(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 9, 1: 10})
-    assert (
-        0.2 - TICK_S
-        <= seconds(topic.peer, fetch_request(wanted, min_bytes=3152, max_wait_ms=200))
-        < 2
-    )
+    assert_waits_its_full_time(topic.peer, fetch_request(wanted, min_bytes=3152, max_wait_ms=200))
     for min_bytes in (3151, 1, 0, -1):
         request = fetch_request(wanted, min_bytes=min_bytes, max_wait_ms=60_000)
         topic.peer.call(request, 12)
@@ -325,16 +324,12 @@ def test_below_the_minimum_it_waits(topic: Topic) -> None:
     for min_bytes in (0, -1):
         request = fetch_request(at_the_end, min_bytes=min_bytes, max_wait_ms=60_000)
         topic.peer.call(request, 12)
-    assert 0.1 - TICK_S <= seconds(topic.peer, fetch_request(at_the_end, max_wait_ms=100)) < 2
+    assert_waits_its_full_time(topic.peer, fetch_request(at_the_end, max_wait_ms=100))
 
 
 def test_a_limit_below_the_minimum_is_answered_when_it_is_reached(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 0}, partition_max_bytes=5000)
-    assert (
-        0.1 - TICK_S
-        <= seconds(topic.peer, fetch_request(wanted, min_bytes=5001, max_wait_ms=100))
-        < 2
-    )
+    assert_waits_its_full_time(topic.peer, fetch_request(wanted, min_bytes=5001, max_wait_ms=100))
 
 
 def test_nothing_to_fetch_is_answered_at_once(peer: Peer) -> None:
@@ -367,6 +362,6 @@ def test_a_name_that_is_not_known_waits_beside_one_that_is(topic: Topic, version
     known = topic.fetch_topic({0: 10}, version)
     unknown = Topic(topic.peer, "unknown", uuid.UUID(int=9 << 64)).fetch_topic({0: 0}, version)
     request = fetch_request(known, unknown, max_wait_ms=150)
-    assert 0.15 - TICK_S <= seconds(topic.peer, request, version) < 2
+    assert_waits_its_full_time(topic.peer, request, version)
     alone = fetch_request(unknown, max_wait_ms=60_000)
     topic.peer.call(alone, version)

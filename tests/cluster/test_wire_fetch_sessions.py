@@ -6,7 +6,6 @@ that say so.
 
 import time
 import uuid
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -19,12 +18,6 @@ NOT_FOUND = 70
 WRONG_EPOCH = 71
 MIXED = 106
 VERSIONS = [7, 12, 13, 18]
-
-
-@pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka
 """
 
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -37,9 +37,8 @@ class Producer:
 
 
 @pytest.fixture
-def topic(shared_broker: RunningBroker) -> Iterator[Topic]:
-    with Peer(shared_broker.host, shared_broker.port) as peer:
-        yield Topic.create(peer, f"idempotence-{uuid.uuid4()}")
+def topic(make_topic: Callable[..., Topic]) -> Topic:
+    return make_topic()
 
 
 @pytest.fixture
@@ -167,8 +166,7 @@ def test_a_restart_keeps_what_kafka_keeps(own_broker: RunningBroker, ending: str
     own_broker.start()
     with Peer(own_broker.host, own_broker.port) as peer:
         topic.peer = peer
-        while producer.send(2, epoch=2)[0] == 6:
-            pass  # Not leading yet.
+        assert end_offset(topic) == 3  # This waits until the broker leads the partition.
         assert producer.send(2, epoch=2) == (0, 2, NOW_MS)
         # The one before is not in a snapshot. Read back from the log, we know it; Kafka does not.
         assert producer.send(1, epoch=2) in ((OUT_OF_ORDER, -1, -1), (0, 1, NOW_MS))

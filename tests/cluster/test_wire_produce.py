@@ -5,7 +5,6 @@ that say so.
 """
 
 import uuid
-from collections.abc import Iterator
 
 import pytest
 from harness.broker import RunningBroker
@@ -26,12 +25,6 @@ from minikafka.protocol.messages.produce import (
     TopicProduceData,
 )
 from minikafka.records.batch import CRC_AT, INT16, MAGIC_AT, read_header
-
-
-@pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
 
 
 @pytest.fixture

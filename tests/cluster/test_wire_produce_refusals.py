@@ -5,11 +5,11 @@ The codes, texts and offsets are Kafka's; every test here also passes against Ap
 """
 
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from struct import Struct
 
 import pytest
-from harness.broker import RunningBroker, Software, target
+from harness.broker import Software, target
 from harness.peer import (
     NOW_MS,
     Peer,
@@ -20,7 +20,9 @@ from harness.peer import (
     changed,
     records_of,
 )
+from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -53,21 +55,6 @@ from minikafka.records.compression import Codec
 
 HOUR_MS = 3_600_000
 ONE = batch_of(b"a")
-
-
-@pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
-
-
-@pytest.fixture
-def make_topic(peer: Peer) -> Callable[..., Topic]:
-    def make(**configs: str) -> Topic:
-        named = {key.replace("_", "."): value for key, value in configs.items()}
-        return Topic.create(peer, f"refusals-{uuid.uuid4()}", 1, named)
-
-    return make
 
 
 @pytest.fixture
@@ -169,10 +156,8 @@ def test_internal_topics_are_for_the_admin_client_only(peer: Peer) -> None:
     )
     peer.call(created, 5)  # 36 when it exists already
     topic = Topic(peer, name)
-    for _ in range(1000):
-        refused = topic.produce(batch_of(b"x"))
-        if refused.error_code != 6:
-            break
+    not_yet = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    refused = wait_until(lambda: topic.produce(ONE), lambda found: found.error_code not in not_yet)
     assert (refused.error_code, refused.log_start_offset) == (17, -1)
     keyed = build_batch([(NOW_MS, b"key", None, [])])
     assert topic.produce(keyed, client_id="__admin_client").error_code == 0

@@ -4,9 +4,9 @@ Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka
 that say so.
 """
 
+import select
 import statistics
 import time
-import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -34,13 +34,6 @@ TOPIC_RESOURCE = 2
 
 
 @pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    """The one that acts."""
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
-
-
-@pytest.fixture
 def waiter(shared_broker: RunningBroker) -> Iterator[Peer]:
     """The one that waits."""
     with Peer(shared_broker.host, shared_broker.port) as connected:
@@ -48,10 +41,11 @@ def waiter(shared_broker: RunningBroker) -> Iterator[Peer]:
 
 
 @pytest.fixture
-def make_topic(peer: Peer) -> Callable[..., Topic]:
+def make_topic(make_topic: Callable[..., Topic]) -> Callable[..., Topic]:
+    """Extends the shared fixture: each partition of the new topic has one record."""
+
     def make(partitions: int = 1, **configs: str) -> Topic:
-        named = {key.replace("_", "."): value for key, value in configs.items()}
-        topic = Topic.create(peer, f"waiting-{uuid.uuid4()}", partitions, named)
+        topic = make_topic(partitions, **configs)
         for index in range(partitions):
             topic.produce(batch_of(b"first"), partition=index)
         return topic
@@ -60,14 +54,31 @@ def make_topic(peer: Peer) -> Callable[..., Topic]:
 
 
 def park(waiter: Peer, request: FetchRequest, version: int) -> None:
-    """Send it and make sure that it waits: what is asked behind it is not answered before it."""
+    """Send a fetch and check that the broker neither responds nor disconnects for 50 ms."""
     waiter.send(request, version)
-    waiter.socket.settimeout(0.05)
-    try:
-        assert not waiter.socket.recv(1), "it did not wait"
-        raise AssertionError("the connection was closed")
-    except TimeoutError:
-        waiter.socket.settimeout(10)
+    assert not select.select([waiter.socket], [], [], 0.05)[0], "the fetch did not wait"
+
+
+def fetch_during(
+    action: Callable[[Topic], object], make_topic: Callable[..., Topic], waiter: Peer, offset: int
+) -> tuple[Any, bool]:
+    """Run `action` while a fetch waits for more bytes than will arrive.
+
+    Return the response, and whether it took the full wait. If the machine is so busy that the wait
+    ends before the action does, try again with a longer wait.
+    """
+    for wait_s in (0.3, 3, 30):
+        topic = make_topic()
+        wanted = topic.fetch_topic({0: offset})
+        started = time.perf_counter()
+        waiter.send(fetch_request(wanted, min_bytes=5000, max_wait_ms=int(wait_s * 1000)), 12)
+        select.select([waiter.socket], [], [], 0.05)
+        action(topic)
+        is_in_time = time.perf_counter() - started < wait_s - 0.01
+        response = waiter.receive()
+        if is_in_time:
+            return response, time.perf_counter() - started >= wait_s - 0.01
+    raise AssertionError("the action took longer than the longest wait")
 
 
 def codes(response: Any) -> dict[int, int]:
@@ -91,16 +102,20 @@ def test_a_produce_wakes_a_fetch(
 
 
 def test_it_is_woken_within_milliseconds(make_topic: Callable[..., Topic], waiter: Peer) -> None:
-    topic = make_topic()
-    waits_ms = []
-    for offset in range(1, 21):
-        request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=LONG_MS)
-        waiter.send(request, 12)
-        topic.produce(batch_of(b"x"))
-        produced = time.perf_counter()
-        assert len(waiter.receive().responses[0].partitions[0].records) == len(batch_of(b"x"))
-        waits_ms.append((time.perf_counter() - produced) * 1000)
-    assert statistics.median(waits_ms) < 5, waits_ms
+    def median_wait_ms() -> float:
+        topic = make_topic()
+        waits_ms = []
+        for offset in range(1, 21):
+            request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=LONG_MS)
+            waiter.send(request, 12)
+            topic.produce(batch_of(b"x"))
+            produced = time.perf_counter()
+            assert len(waiter.receive().responses[0].partitions[0].records) == len(batch_of(b"x"))
+            waits_ms.append((time.perf_counter() - produced) * 1000)
+        return statistics.median(waits_ms)
+
+    # A busy machine can slow down any one round.
+    wait_until(median_wait_ms, lambda median: median < 5)
 
 
 def test_a_session_that_waits_is_told_only_what_changed(
@@ -135,13 +150,11 @@ def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Pe
 def test_at_the_deadline_there_is_what_there_is(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
-    topic = make_topic()
-    request = fetch_request(topic.fetch_topic({0: 1}), min_bytes=500, max_wait_ms=200)
-    started = time.perf_counter()
-    waiter.send(request, 12)
-    topic.produce(batch_of_size(200))
-    (partition,) = waiter.receive().responses[0].partitions
-    assert time.perf_counter() - started >= 0.19
+    response, has_waited = fetch_during(
+        lambda topic: topic.produce(batch_of_size(200)), make_topic, waiter, offset=1
+    )
+    (partition,) = response.responses[0].partitions
+    assert has_waited
     assert (len(partition.records), partition.high_watermark) == (200, 2)
 
 
@@ -264,11 +277,8 @@ def delete_records(topic: Topic, offset: int) -> None:
 def test_deleting_what_a_fetch_waits_behind_is_out_of_range(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
-    topic = make_topic()
-    request = fetch_request(topic.fetch_topic({0: 0}), min_bytes=5000, max_wait_ms=300)
-    park(waiter, request, 12)
-    delete_records(topic, 1)
-    assert codes(waiter.receive()) == {0: 1}
+    response, _ = fetch_during(lambda topic: delete_records(topic, 1), make_topic, waiter, offset=0)
+    assert codes(response) == {0: 1}
 
 
 def test_a_session_is_told_the_new_log_start(

@@ -8,7 +8,6 @@ answer field by field. Values that belong to a cluster (ids, addresses) may diff
 import json
 import socket
 import struct
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -16,6 +15,7 @@ from uuid import UUID
 
 import pytest
 from harness.broker import RunningBroker
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.apis import ApiKey, response_class, response_header_version
 from minikafka.protocol.codec import decode
@@ -105,7 +105,7 @@ class Client:
     """A connection that sends recorded requests, with the recorded topic's id made ours."""
 
     def __init__(self, host: str, port: int) -> None:
-        self.socket = socket.create_connection((host, port), timeout=10)
+        self.socket = socket.create_connection((host, port), timeout=TIMEOUT_S)
         self.ids: dict[bytes, bytes] = {}
 
     def ask(self, exchange: Exchange) -> bytes:
@@ -126,10 +126,7 @@ class Client:
 
     def await_coordinator(self, exchange: Exchange) -> None:
         """Ask until the topic of the coordinators is there, as it was when they were recorded."""
-        deadline = time.monotonic() + 10
-        while decode_response(exchange, self.ask(exchange)).error_code:
-            assert time.monotonic() < deadline, "no coordinator"
-            time.sleep(0.01)
+        wait_until(lambda: not decode_response(exchange, self.ask(exchange)).error_code)
 
     def _learn_ids(self, theirs: CreateTopicsResponse, ours: CreateTopicsResponse) -> None:
         for their_topic, our_topic in zip(theirs.topics, ours.topics, strict=True):

@@ -7,6 +7,7 @@ seeds.
 import asyncio
 import contextvars
 import errno
+import inspect
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
@@ -143,9 +144,17 @@ async def a_callback_made_by_a_callback_comes_after_those_there() -> None:
 
 async def timers_fire_in_the_order_of_their_time() -> None:
     loop, order = asyncio.get_running_loop(), list[int]()
-    for delay_ms in (60, 20, 40):
-        loop.call_later(delay_ms / 1000, order.append, delay_ms)
-    await eventually(lambda: len(order) == 3)
+
+    async def is_scheduled_without_a_stall() -> bool:
+        order.clear()
+        start = loop.time()
+        for delay_ms in (60, 20, 40):
+            loop.call_later(delay_ms / 1000, order.append, delay_ms)
+        scheduling_s = loop.time() - start
+        await eventually(lambda: len(order) == 3)
+        return scheduling_s < 0.01
+
+    await eventually(is_scheduled_without_a_stall)
     assert order == [20, 40, 60]
 
 
@@ -540,7 +549,7 @@ async def streams_work_on_it() -> None:
 CASES: tuple[Case, ...] = tuple(
     found
     for name, found in list(globals().items())
-    if asyncio.iscoroutinefunction(found) and name not in ("until", "connect", "pair")
+    if inspect.iscoroutinefunction(found) and name not in ("eventually", "connect", "pair")
 )
 
 

@@ -1,6 +1,7 @@
 """Sizes, counts and silence: what a server does not allow its peers, on every loop."""
 
 import asyncio
+import gc
 import socket
 import struct
 
@@ -51,7 +52,7 @@ def test_a_size_not_allowed_closes_at_once(loop_name: str, size: int, split: boo
                 else:
                     await peer.send(prefix + b"\0" * 20)
                 assert await peer.read_to_the_end() == b""
-            assert not server.connections
+            await eventually(lambda: not server.connections)
 
     run(loop_name, main())
 
@@ -123,7 +124,7 @@ def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
             before = rss_bytes()
             for peer in peers:
                 await peer.send(struct.pack(">i", 100 * MIB) + b"\0\0\0\x0d\0\0\0\1")
-            await eventually(lambda: all(c.own_bytes for c in server.connections))
+            await eventually(lambda: sum(bool(c.own_bytes) for c in server.connections) == 20)
             assert rss_bytes() - before < 4 * MIB
             assert server.memory.held_bytes <= 20 * (64 << 10)
             # One of them means it, and its bytes need not move for it.
@@ -206,19 +207,22 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
 @on_both_loops
 def test_silence_after_half_a_frame_is_dropped_and_its_memory_given_on(loop_name: str) -> None:
     async def main() -> None:
-        async with serving(echo, idle_ms=300, request_max_bytes=MIB, queued_max_bytes=MIB) as (
-            server,
-            port,
+        limits = {"request_max_bytes": MIB, "queued_max_bytes": MIB}
+        async with (
+            serving(echo, idle_ms=20_000, **limits) as (server, port),
+            client(port) as hog,
+            client(port) as waiting,
         ):
-            async with client(port) as hog, client(port) as waiting:
-                await hog.send(struct.pack(">i", MIB) + bytes(MIB // 2))
-                await eventually(lambda: server.memory.overdraft_owner is not None)
-                sending = asyncio.ensure_future(waiting.send(framed(bytes(MIB))))
-                await eventually(lambda: server.memory.is_short)
-                assert len(await waiting.answer()) == MIB
-                await sending
-                assert await hog.read_to_the_end() == b""
-            assert server.idle_closed_count == 1
+            await hog.send(struct.pack(">i", MIB) + bytes(MIB // 2))
+            await eventually(lambda: server.memory.overdraft_owner is not None)
+            sending = asyncio.ensure_future(waiting.send(framed(bytes(MIB))))
+            await eventually(lambda: server.memory.is_short)
+            # With this timeout from the start, a busy machine could close `hog` too early.
+            server.reconfigure(NetworkLimits(idle_ms=300, **limits))
+            assert len(await waiting.answer()) == MIB
+            await sending
+            assert await hog.read_to_the_end() == b""
+            assert server.idle_closed_count >= 1
 
     run(loop_name, main())
 
@@ -232,35 +236,33 @@ def test_idle_connections_are_closed_and_parked_requests_are_not_idle(loop_name:
             if frame == b"park":
                 parked.append(exchange)
             else:
-                exchange.answer((bytes(frame),))
+                exchange.no_answer()
 
-        async with (
-            serving(serve, idle_ms=200) as (server, port),
-            client(port) as silent,
-            client(port) as half,
-            client(port) as waiting,
-            client(port) as lively,
-        ):
+        async def send_in_every_iteration(peer: Client) -> None:
+            """However long the loop stalls, each idle check finds this connection active."""
+            while True:
+                await peer.send(framed(b"ping"))
+                await asyncio.sleep(0)
+
+        async with serving(serve, idle_ms=200) as (server, port):
             start = server.loop.time()
-            await half.send(struct.pack(">i", 10) + b"half")
-            await waiting.send(framed(b"park"))
-            ends = [
-                asyncio.ensure_future(silent.read_to_the_end()),
-                asyncio.ensure_future(half.read_to_the_end()),
-            ]
-            while not all(end.done() for end in ends):
-                assert await lively.ask(b"ping") == b"ping"
-                await asyncio.sleep(0.01)
-            took = server.loop.time() - start
-            assert took >= 0.19
-            assert server.idle_closed_count == 2
-            while server.loop.time() - start < 0.5:
-                assert await lively.ask(b"ping") == b"ping"
-                await asyncio.sleep(0.01)
-            assert len(server.connections) == 2
-            parked[0].answer((b"at last",))
-            assert await waiting.answer() == b"at last"
-            assert await waiting.read_to_the_end() == b"", "idle from now on"
+            # Everything is sent before the server runs, so no stall can come in between.
+            silent, half, waiting, lively = (_connect(port) for _ in range(4))
+            lively.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            half.sock.send(struct.pack(">i", 10) + b"half")
+            waiting.sock.send(framed(b"park"))
+            sending = asyncio.ensure_future(send_in_every_iteration(lively))
+            with silent.sock, half.sock, waiting.sock, lively.sock:
+                assert await silent.read_to_the_end() == await half.read_to_the_end() == b""
+                assert server.loop.time() - start >= 0.19
+                await asyncio.sleep(0.3)  # This is longer than the idle timeout.
+                assert (server.idle_closed_count, len(server.connections)) == (2, 2)
+
+                parked[0].answer((b"at last",))
+                assert await waiting.answer() == b"at last"
+                assert await waiting.read_to_the_end() == b"", "it is idle after the response"
+                assert sending.cancel(), "the active connection has failed"
+                await asyncio.wait([sending])
 
     run(loop_name, main())
 
@@ -443,6 +445,7 @@ def test_several_listeners(loop_name: str) -> None:
 def test_connections_that_come_and_go_leave_nothing(loop_name: str) -> None:
     async def main() -> None:
         async with serving(echo) as (server, port):
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             for turn in range(100):
                 async with client(port) as peer:

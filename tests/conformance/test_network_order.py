@@ -190,6 +190,7 @@ def test_a_peer_that_reads_nothing_is_not_served_on(loop_name: str) -> None:
 
         async with serving(serve) as (_, port), client(port, buffers=65536) as peer:
             await peer.send(framed(OTHER) * 500)
+            await eventually(lambda: served)
             await turns()
             assert 0 < served < 200, "what the kernel took, and one transport's buffer"
             for number in range(1, 501):

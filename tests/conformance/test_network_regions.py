@@ -1,6 +1,7 @@
 """Regions of files reach the peer byte for byte, by every path, on every loop, at any speed."""
 
 import asyncio
+import gc
 import os
 import tracemalloc
 from collections.abc import Callable, Sequence
@@ -213,6 +214,7 @@ def test_a_reset_in_the_middle_releases_everything(
             return [b"head", file.region(0, SIZE), b"middle", file.region(0, SIZE)]
 
         async with answering(parts, send_path) as (server, port):
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             for turn in range(10):
                 async with client(port, buffers=65536) as peer:

@@ -1,6 +1,7 @@
 """Small answers with regions: by every path the same bytes."""
 
 import asyncio
+import gc
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -61,6 +62,7 @@ def test_a_reset_between_small_answers_hurts_nobody_else(
             client(port) as other,
         ):
             assert await other.ask(OTHER + b"\1") == small_content(1)
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             for turn in range(10):
                 async with client(port, buffers=32768) as peer:

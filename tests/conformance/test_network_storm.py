@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import gc
 import struct
 from pathlib import Path
 from random import Random
@@ -103,16 +104,16 @@ def test_a_storm_leaves_nothing_behind(
         chaos = Chaos(file, 7)
         limits = {"request_max_bytes": MIB + 2, "queued_max_bytes": 3 * MIB, "idle_ms": 2_000}
         async with serving(chaos, send_path=send_path, **limits) as (server, port):
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             async with asyncio.TaskGroup() as group:
                 for seed in range(20):
                     group.create_task(storm(port, seed, 12))
-            await eventually(lambda: not server.connections)
+            await eventually(lambda: not server.connections and not file.is_pinned)
             assert not chaos.parked
             assert chaos.lost_count > 0
-            assert not file.is_pinned
             assert server.memory.held_bytes == 0
-            assert descriptors() == before
+            await eventually(descriptors, lambda count: count == before)
         assert not failures
 
     run(loop_name, main())

@@ -18,9 +18,10 @@ from collections.abc import Callable, Mapping
 from enum import Enum
 from functools import cache
 from pathlib import Path
-from typing import Self
+from typing import NamedTuple, Self
 
 from harness import apache
+from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
 from harness.wire import Wire
 
 PROJECT = Path(__file__).parents[2]
@@ -94,6 +95,14 @@ def _environment() -> dict[str, str]:
     }
 
 
+class Listener(NamedTuple):
+    """An additional listener of a node."""
+
+    name: str
+    port: int
+    protocol: str = "PLAINTEXT"
+
+
 class RunningBroker:
     """One node, broker and controller, on fixed ports of the loopback with data in a directory.
 
@@ -134,15 +143,40 @@ class RunningBroker:
             "".join(f"{key}={value}\n" for key, value in self._settings(settings).items())
         )
 
+    def listener_settings(
+        self,
+        *extra: Listener,
+        roles: str = "broker,controller",
+        controller_protocol: str = "PLAINTEXT",
+    ) -> dict[str, str]:
+        """Return the settings for the node's roles and listeners.
+
+        A broker has the listener PLAINTEXT and the `extra` ones. A controller has CONTROLLER.
+        """
+
+        def urls(listeners: list[Listener]) -> str:
+            return ",".join(f"{each.name}://{self.host}:{each.port}" for each in listeners)
+
+        for_clients = [Listener("PLAINTEXT", self.port), *extra]
+        controller = [Listener("CONTROLLER", self.controller_port, controller_protocol)]
+        every = for_clients + controller
+        bound = {"broker": for_clients, "controller": controller, "broker,controller": every}[roles]
+        settings = {
+            "process.roles": roles,
+            "listeners": urls(bound),
+            "advertised.listeners": urls(controller if roles == "controller" else for_clients),
+        }
+        if extra or controller_protocol != "PLAINTEXT":
+            protocols = ",".join(f"{each.name}:{each.protocol}" for each in every)
+            settings["listener.security.protocol.map"] = protocols
+        return settings
+
     def _settings(self, overrides: Mapping[str, str]) -> dict[str, str]:
         settings = {
-            "process.roles": "broker,controller",
+            **self.listener_settings(),
             "node.id": str(self.node_id),
             "controller.quorum.voters": f"{self.node_id}@{self.host}:{self.controller_port}",
             "controller.listener.names": "CONTROLLER",
-            "listeners": f"PLAINTEXT://{self.host}:{self.port},"
-            f"CONTROLLER://{self.host}:{self.controller_port}",
-            "advertised.listeners": f"PLAINTEXT://{self.host}:{self.port}",
             "inter.broker.listener.name": "PLAINTEXT",
             "log.dirs": str(self.log_dir),
             "offsets.topic.replication.factor": "1",
@@ -199,11 +233,10 @@ class RunningBroker:
         """
         started = time.perf_counter()
         self.spawn()
-        deadline = started + timeout_s
-        self._until_answered("ApiVersions", Wire.api_versions, deadline)
+        self._wait_for_response("ApiVersions", Wire.api_versions, timeout_s)
         elapsed = time.perf_counter() - started
         if until_listed:
-            self._until_answered("Metadata with a broker", Wire.broker_ids, deadline)
+            self._wait_for_response("Metadata", Wire.broker_ids, timeout_s)
         return elapsed
 
     def spawn(self) -> None:
@@ -224,26 +257,37 @@ class RunningBroker:
             return apache.server_command(self.properties_file, self.jvm_flags)
         return [sys.executable, "-m", "minikafka.broker", str(self.properties_file)]
 
-    def _until_answered(
-        self, what: str, question: Callable[[Wire], object], deadline: float
+    def _wait_for_response(
+        self, api: str, send: Callable[[Wire], object], timeout_s: float
     ) -> None:
-        assert self.process is not None
-        while True:
-            try:
-                with Wire(self.host, self.port) as wire:
-                    if question(wire):
-                        return
-            except OSError:
-                pass  # Not listening yet, or not ready and closing.
-            if self.process.poll() is not None or time.perf_counter() > deadline:
-                state = f"exit code {self.process.poll()}"
-                self.kill()
-                raise BrokerDied(f"no answer to {what} ({state}):\n{self.output_tail()}")
-            time.sleep(0.002)
+        process = self.process
+        assert process is not None
+
+        def has_responded() -> bool:
+            if process.poll() is not None:
+                raise BrokerDied
+            with self.connect() as wire:
+                return bool(send(wire))
+
+        try:
+            # A node that is starting refuses or closes connections.
+            wait_until(has_responded, timeout_s=timeout_s, interval_s=0.002, tolerate=OSError)
+        except (BrokerDied, WaitTimedOut):
+            state = f"exit code {process.poll()}"
+            self.kill()
+            raise BrokerDied(f"no answer to {api} ({state}):\n{self.output_tail()}") from None
 
     def output_tail(self, lines: int = 40) -> str:
         text = self.output_file.read_text(errors="replace") if self.output_file.exists() else ""
         return "\n".join(text.splitlines()[-lines:])
+
+    def wait_for_output(self, text: str) -> str:
+        """Wait until the node's log contains `text`, and return the whole log."""
+        return wait_until(
+            lambda: self.output_file.read_text(errors="replace"),
+            lambda output: text in output,
+            what=f"{text!r} in the log",
+        )
 
     def kill(self) -> None:
         """SIGKILL: nothing is flushed, closed or said. Also the quick way to end a test."""
@@ -252,7 +296,7 @@ class RunningBroker:
             self.process.wait()
             self.process = None
 
-    def stop(self, timeout_s: float = 30) -> int:
+    def stop(self, timeout_s: float = TIMEOUT_S) -> int:
         """SIGTERM and wait; returns the exit code. Raises BrokerDied when it does not end."""
         assert self.process is not None, "the broker is not running"
         self.process.terminate()

@@ -7,14 +7,12 @@ import json
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import IO, Any, Self
 
 from harness import node
 from harness.broker import PROJECT
-
-PATIENCE_S = 60.0
+from harness.waiting import TIMEOUT_S, wait_until
 
 
 def python_command(program: str) -> list[str]:
@@ -47,7 +45,7 @@ class ClientProcess:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.die()
+        self.kill()
 
     def _arguments(self, settings: dict[str, str]) -> list[str]:
         return [f"{key}={value}" for key, value in settings.items()]
@@ -89,7 +87,7 @@ class ClientProcess:
         self._ended()
         assert self.process.returncode == 0, self.story()
 
-    def die(self) -> None:
+    def kill(self) -> None:
         """SIGKILL: nobody is told anything. Also how a test tidies up."""
         self.process.kill()
         self._ended()
@@ -99,22 +97,41 @@ class ClientProcess:
         self.process.stdin.write(word + "\n")
         self.process.stdin.flush()
 
-    def _ended(self) -> None:
-        self.process.wait(PATIENCE_S)
+    def _ended(self, timeout_s: float = TIMEOUT_S) -> None:
+        self.process.wait(timeout_s)
         for listener in self._listeners:
             listener.join()
         if self.process.stdin is not None:
             self.process.stdin.close()
 
-    def wait_until(self, true: Callable[[], bool], timeout_s: float = PATIENCE_S) -> None:
-        """Wait for what the program does."""
-        deadline = time.monotonic() + timeout_s
-        while not true():
-            assert self.process.poll() is None, f"ended: {self.story()}"
-            assert time.monotonic() < deadline, f"waited in vain: {self.story()}"
-            time.sleep(0.02)
+    def wait_until(self, condition: Callable[[], object], timeout_s: float = TIMEOUT_S) -> None:
+        wait_for_clients([self], condition, timeout_s=timeout_s)
+
+    def assert_alive(self) -> None:
+        assert self.process.poll() is None, f"the client exited: {self.story()}"
 
     def story(self) -> str:
         """Who it is and the last it said, for a failed assertion."""
         shown = [each for each in self.events if each["event"] != "record"][-6:]
         return f"{self.client_id} said {shown} {self.errors[-6:]}"
+
+
+def wait_for_clients(
+    clients: Sequence[ClientProcess],
+    condition: Callable[[], object],
+    *,
+    what: str = "a condition",
+    timeout_s: float = TIMEOUT_S,
+) -> None:
+    """Call `wait_until`, but fail as soon as a client exits, and show the clients' last events."""
+
+    def probe() -> object:
+        if not (result := condition()):
+            for client in clients:
+                client.assert_alive()
+        return result
+
+    def describe() -> str:
+        return "\n".join([what, *(client.story() for client in clients)])
+
+    wait_until(probe, what=describe, timeout_s=timeout_s)

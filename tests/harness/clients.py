@@ -5,7 +5,6 @@ reports as failed raises; a record that was not acknowledged is a failed test, n
 """
 
 import asyncio
-import time
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
@@ -13,6 +12,8 @@ from typing import NamedTuple, Protocol
 import aiokafka  # type: ignore[import-untyped]  # has none
 import confluent_kafka
 import pytest
+
+from harness.waiting import wait_until
 
 with warnings.catch_warnings():
     # It reads its message schemas by a call that Python deprecates.
@@ -116,15 +117,16 @@ class ConfluentKafka:
     @staticmethod
     def _end(consumer: confluent_kafka.Consumer, place: confluent_kafka.TopicPartition) -> int:
         """The high watermark, once a leader that has just come knows it; librdkafka asks once."""
-        deadline = time.monotonic() + READ_TIMEOUT_S
-        while True:
+
+        def high_watermark() -> int:
             try:
-                return int(consumer.get_watermark_offsets(place, timeout=30)[1])
+                return int(consumer.get_watermark_offsets(place, timeout=READ_TIMEOUT_S)[1])
             except confluent_kafka.KafkaException as error:
-                behind = error.args[0].code() == confluent_kafka.KafkaError.OFFSET_NOT_AVAILABLE
-                if not behind or time.monotonic() > deadline:
+                if error.args[0].code() != confluent_kafka.KafkaError.OFFSET_NOT_AVAILABLE:
                     raise
-            time.sleep(0.05)
+                return -1
+
+        return wait_until(high_watermark, lambda offset: offset >= 0, what=f"the end of {place}")
 
     @staticmethod
     def _stored(message: confluent_kafka.Message) -> Stored:

@@ -10,7 +10,7 @@ from typing import Self
 
 from harness.broker import Software, new_id, target
 from harness.cluster_node import Node
-from harness.cluster_questions import PATIENCE_S, AskedCluster
+from harness.cluster_questions import CLUSTER_TIMEOUT_S, AskedCluster
 
 # What must survive the loss of a node has three replicas, of which two have to hold a record.
 SETTINGS = {
@@ -84,7 +84,7 @@ class RunningCluster(AskedCluster):
         for node in self.nodes:
             node.format_for(self.cluster_id, voters)
 
-    def start(self, timeout_s: float = PATIENCE_S) -> None:
+    def start(self, timeout_s: float = CLUSTER_TIMEOUT_S) -> None:
         """Start what is not running and wait until every node lists every node."""
         for node in self.nodes:
             if node.process is None:

@@ -1,11 +1,13 @@
 """What a cluster is asked from outside, what is waited for, and what it is told."""
 
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from harness.broker import BrokerDied
-from harness.cluster_node import Node
+from harness.cluster_node import ANSWER_S, Node
+from harness.waiting import wait_until
+from harness.wire import SOCKET_TIMEOUT_S
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -20,13 +22,23 @@ from minikafka.protocol.messages.describe_quorum import (
 )
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from minikafka.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.types import Message
 
-PATIENCE_S = 180.0
-_RETRY_S = 0.01
-_ALREADY_EXISTS = 36
-_PASSING = (5, 7, 15, 41)  # no leader, timed out, no coordinator or controller just now
+CLUSTER_TIMEOUT_S = 180.0
+_CREATED = (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
+_TRANSIENT = (
+    ErrorCode.LEADER_NOT_AVAILABLE,
+    ErrorCode.REQUEST_TIMED_OUT,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_CONTROLLER,
+)
+_EARLIEST = -2
 
 Found = TypeVar("Found")
 
@@ -59,40 +71,56 @@ class AskedCluster:
             node.assert_alive()
 
     def ask(self, message: Message, version: int, among: Iterable[Node] | None = None) -> Any:
-        """The answer of the first node that gives one. Raises ConnectionError if none does."""
-        for node in self.living() if among is None else among:
-            try:
-                with node.peer() as peer:
-                    return peer.call(message, version)
-            except OSError:
-                continue  # It starts, or ends, or hears us and cannot answer.
-        raise ConnectionError("no node answers")
+        """Send a request to one node after another, and return the first response.
+
+        Raises ConnectionError if no node responds.
+        """
+        nodes = self.living() if among is None else list(among)
+        # A request such as DeleteTopics must not be repeated while a node is still working on it.
+        working_s = getattr(message, "timeout_ms", 0) / 1000
+        # The first pass skips a node that hangs. The second pass allows for a busy machine.
+        for timeout_s in (ANSWER_S, SOCKET_TIMEOUT_S):
+            slow = []
+            for node in nodes:
+                try:
+                    with node.peer(timeout_s + working_s) as peer:
+                        return peer.call(message, version)
+                except TimeoutError:
+                    slow.append(node)
+                except OSError:
+                    continue  # The node is starting or stopping.
+            nodes = slow
+        raise ConnectionError("no node responds")
 
     def until(
-        self,
-        what: str,
-        question: Callable[[], Found | None],
-        timeout_s: float = PATIENCE_S,
+        self, what: str, probe: Callable[[], Found | None], timeout_s: float = CLUSTER_TIMEOUT_S
     ) -> Found:
-        """Ask until the answer is true, and return it; connections may fail meanwhile."""
-        deadline = time.monotonic() + timeout_s
-        while True:
-            seen: object
-            try:
-                if seen := question():
-                    return seen
-            except OSError as error:
-                seen = error
+        """Call `wait_until`, tolerating failed connections and showing the nodes' logs on failure.
+
+        Raises BrokerDied as soon as a node exits unexpectedly.
+        """
+
+        def probe_running_nodes() -> Found | None:
             for node in self.nodes:
                 if node.process is not None and node.process.poll() is not None:
-                    raise BrokerDied(f"node {node.node_id} ended: {node.output_tail()}")
-            if time.monotonic() > deadline:
-                tails = "\n".join(
-                    f"-- node {node.node_id} ({node.software.value})\n{node.output_tail(15)}"
-                    for node in self.nodes
-                )
-                raise TimeoutError(f"waited {timeout_s} s for {what}, last {seen!r}\n{tails}")
-            time.sleep(_RETRY_S)
+                    raise BrokerDied(f"node {node.node_id} exited: {node.output_tail()}")
+            return probe()
+
+        found = wait_until(
+            probe_running_nodes,
+            what=lambda: f"{what}\n{self._log_tails()}\n",
+            timeout_s=timeout_s,
+            interval_s=0.01,
+            tolerate=OSError,
+        )
+        assert found is not None
+        return found
+
+    def _log_tails(self) -> str:
+        return "\n".join(
+            f"-- node {node.node_id} ({node.software.value})\n{node.output_tail(15)}"
+            for node in self.nodes
+        )
 
     def metadata(self, *topics: str, among: Iterable[Node] | None = None) -> Any:
         wanted = [MetadataRequestTopic(name=name) for name in topics]
@@ -150,7 +178,9 @@ class AskedCluster:
 
     # -- what is waited for -----------------------------------------------------------------------
 
-    def wait_unfenced(self, timeout_s: float = PATIENCE_S, among: Sequence[Node] = ()) -> None:
+    def wait_unfenced(
+        self, timeout_s: float = CLUSTER_TIMEOUT_S, among: Sequence[Node] = ()
+    ) -> None:
         """Until each of the nodes (all) lists each of them."""
         nodes = among or self.nodes
         wanted = {node.node_id for node in nodes}
@@ -162,22 +192,71 @@ class AskedCluster:
 
         self.until(f"{sorted(wanted)} to be unfenced", listed, timeout_s)
 
-    def wait_in_sync(self, *topics: str, count: int = 3, timeout_s: float = PATIENCE_S) -> None:
-        """Until all partitions of the topics have a leader and so many replicas in sync."""
+    def wait_for_partitions(
+        self,
+        what: str,
+        topics: Sequence[str],
+        accept: Callable[[Any], object],
+        timeout_s: float = CLUSTER_TIMEOUT_S,
+    ) -> None:
+        """Wait until `accept` is true for all partitions of `topics` on every running broker.
 
-        def in_sync() -> bool:
-            described = self.metadata(*topics).topics
+        Each broker applies the metadata at its own pace, so asking one of them is not enough.
+        """
+
+        def is_accepted_on(node: Node) -> bool:
+            described = self.metadata(*topics, among=[node]).topics
             return all(
-                topic.error_code == 0
-                and topic.partitions
-                and all(
-                    each.leader_id >= 0 and len(each.isr_nodes) == count
-                    for each in topic.partitions
-                )
+                not topic.error_code and topic.partitions and all(map(accept, topic.partitions))
                 for topic in described
             )
 
-        self.until(f"{count} replicas of {topics} in sync", in_sync, timeout_s)
+        def is_accepted_everywhere() -> bool:
+            listed = {broker.node_id for broker in self.metadata().brokers}
+            brokers = [node for node in self.living() if node.node_id in listed]
+            return bool(brokers) and all(map(is_accepted_on, brokers))
+
+        self.until(what, is_accepted_everywhere, timeout_s)
+
+    def wait_in_sync(
+        self, *topics: str, count: int = 3, timeout_s: float = CLUSTER_TIMEOUT_S
+    ) -> None:
+        """Wait until all partitions of the topics have a leader and `count` replicas in the ISR."""
+        self.wait_for_partitions(
+            f"{count} replicas of {topics} in sync",
+            topics,
+            lambda each: each.leader_id >= 0 and len(each.isr_nodes) == count,
+            timeout_s,
+        )
+
+    def wait_for_preferred_leaders(self, topic: str) -> None:
+        self.wait_for_partitions(
+            f"the preferred leaders of {topic}",
+            [topic],
+            lambda each: each.leader_id == each.replica_nodes[0],
+        )
+
+    def wait_for_leaders_to_serve(self, topic: str) -> None:
+        """Wait until the leader of each partition serves it, which can lag behind the metadata."""
+
+        def serves(node: Node, partitions: list[Any]) -> bool:
+            led = [
+                ListOffsetsPartition(partition_index=each.partition_index, timestamp=_EARLIEST)
+                for each in partitions
+                if each.leader_id == node.node_id
+            ]
+            topics = [ListOffsetsTopic(name=topic, partitions=led)]
+            response = self.ask(ListOffsetsRequest(replica_id=-1, topics=topics), 7, [node])
+            return not any(each.error_code for each in response.topics[0].partitions)
+
+        def all_serve() -> bool:
+            partitions = self.metadata(topic).topics[0].partitions
+            leaders = {each.leader_id for each in partitions}
+            return min(leaders, default=-1) >= 0 and all(
+                serves(self[leader], partitions) for leader in leaders
+            )
+
+        self.until(f"the leaders of {topic} to serve", all_serve)
 
     # -- what it is told --------------------------------------------------------------------------
 
@@ -208,12 +287,13 @@ class AskedCluster:
             request = CreateTopicsRequest(topics=[topic], timeout_ms=10_000)
             (answer,) = self.ask(request, 7).topics
             code = answer.error_code
-            assert code in (0, _ALREADY_EXISTS, *_PASSING), f"{name}: {answer}"
-            return code in (0, _ALREADY_EXISTS)
+            assert code in (*_CREATED, *_TRANSIENT), f"{name}: {answer}"
+            return code in _CREATED
 
         self.until(f"{name} to be created", created)
         count = len(assignment[0]) if assignment else replicas
         self.wait_in_sync(name, count=count)
+        self.wait_for_leaders_to_serve(name)
 
     def elect_preferred(self, topic: str, partitions: int) -> None:
         """Have the first replica of each partition lead it."""

@@ -14,7 +14,7 @@ from harness.clients import Keyed, Stored
 KEY_DELIMITER = b"\x01"
 # Says how long key and value are before showing them, so that any byte may be inside.
 _OUTPUT = "%p %o %K %S\n%k%s\n"
-_PATIENCE_S = 240
+_FLUSH_TIMEOUT_S = 240
 _HEAD = re.compile(rb"(\d+) (\d+) (-?\d+) (-?\d+)\n")
 
 
@@ -69,7 +69,7 @@ class Feeder:
         """End of input; kcat exits 0 only when all of it was delivered."""
         assert self.kcat.stdin is not None
         self.writer.submit(self.kcat.stdin.close)
-        code = self.kcat.wait(_PATIENCE_S)
+        code = self.kcat.wait(_FLUSH_TIMEOUT_S)
         self.errors.seek(0)
         assert code == 0, self.errors.read()[-2000:].decode(errors="replace")
 

@@ -7,8 +7,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from harness.broker import RunningBroker
+from harness.broker import Listener, RunningBroker
 from harness.peer import framed
+from harness.waiting import eventually
 from minikafka.channel.sasl_mechanisms import Exchange, oauth_bearer, password_exchanges
 from minikafka.protocol.apis import response_class, response_header_version, valid_versions
 from minikafka.protocol.codec import decode
@@ -46,9 +47,7 @@ SETTINGS = {
 
 def on_ports(broker: RunningBroker, sasl_port: int) -> dict[str, str]:
     """`SETTINGS` for a broker in a process."""
-    ports = {"PLAINTEXT": broker.port, "CLIENT": sasl_port, "CONTROLLER": broker.controller_port}
-    urls = [f"{name}://{broker.host}:{port}" for name, port in ports.items()]
-    return SETTINGS | {"listeners": ",".join(urls), "advertised.listeners": ",".join(urls[:2])}
+    return SETTINGS | broker.listener_settings(Listener("CLIENT", sasl_port, "SASL_PLAINTEXT"))
 
 
 def with_broker(
@@ -67,11 +66,12 @@ def with_broker(
 
 
 async def until_serving(*nodes: BrokerNode) -> None:
-    async with asyncio.timeout(60):
+    def are_serving() -> bool:
         for node in nodes:
-            while not node.is_serving:
-                assert node.failure is None, node.failure
-                await asyncio.sleep(0.05)
+            assert node.is_serving or node.failure is None, node.failure
+        return all(node.is_serving for node in nodes)
+
+    await eventually(are_serving, what="the nodes to serve", interval_s=0.05)
 
 
 class Client(asyncio.Protocol):

@@ -8,11 +8,12 @@ same events, described in `go/main.go` there. kcat knows neither, so `KcatMember
 import re
 import signal
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from harness import go, java_programs, kcat, node
-from harness.client_process import PATIENCE_S, ClientProcess, python_command
+from harness.client_process import ClientProcess, python_command, wait_for_clients
+from harness.waiting import TIMEOUT_S
 
 HEARTBEAT_MS = 500
 
@@ -67,6 +68,11 @@ LIBRARIES = (
 )
 # Not a foreign one: for where it has to stand what the others stand.
 OUR_SDK = Library("minikafka", _python, "cooperative-sticky")
+
+
+PYTHON_LIBRARIES = ("confluent-kafka", "aiokafka", "kafka-python")
+CONSUMER_PROTOCOL = "confluent-kafka-848"
+"""confluent-kafka with the KIP-848 protocol, in which the broker sets the session timeout."""
 
 
 class Member(ClientProcess):
@@ -186,20 +192,31 @@ def member_class(library: Library) -> type[Member]:
     return KcatMember if library.name == "kcat" else Member
 
 
-def share(
-    members: Iterable[Member],
-    partitions: int,
-    sizes: Sequence[int],
-    timeout_s: float = PATIENCE_S,
+def start_python_member(
+    client: str,
+    bootstrap: str,
+    group: str,
+    topic: str,
+    instance: str | None = None,
+    session_ms: int = 45_000,
+) -> Member:
+    """Start a member that uses one of `PYTHON_LIBRARIES` or `CONSUMER_PROTOCOL`."""
+    name = client.removesuffix("-848")
+    options = {"protocol": "consumer"} if client == CONSUMER_PROTOCOL else {}
+    library = next(each for each in LIBRARIES if each.name == name)
+    return Member(library, bootstrap, group, topic, name, session_ms, instance, **options)
+
+
+def wait_for_balanced_assignment(
+    members: Sequence[Member], partitions: int, timeout_s: float = TIMEOUT_S
 ) -> float:
-    """Wait until the members have all partitions, so many each; returns the seconds that took."""
-    waiting = list(members)
+    """Wait until the members own all partitions in equal shares, and return the seconds waited."""
+
+    def is_balanced() -> bool:
+        owned = [member.owned or frozenset() for member in members]
+        equal = all(len(each) * len(members) == partitions for each in owned)
+        return equal and len(frozenset().union(*owned)) == partitions
+
     started = time.monotonic()
-    while True:
-        owned = [member.owned or frozenset() for member in waiting]
-        if sorted(map(len, owned)) == sorted(sizes) and len(set().union(*owned)) == partitions:
-            return time.monotonic() - started
-        stories = "\n".join(member.story() for member in waiting)
-        assert all(member.process.poll() is None for member in waiting), f"one ended:\n{stories}"
-        assert time.monotonic() < started + timeout_s, f"after {timeout_s} s:\n{stories}"
-        time.sleep(0.02)
+    wait_for_clients(members, is_balanced, what="a balanced assignment", timeout_s=timeout_s)
+    return time.monotonic() - started

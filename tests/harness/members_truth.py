@@ -4,24 +4,21 @@ The wire is asked without any client library, the tool's tables are read as rows
 """
 
 import struct
-import time
-from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-from harness.wire import AnswerError, Reader, Wire, request, string
+from harness.wire import Reader, Wire, request, retry_on_errors, string
+from minikafka.protocol.errors import ErrorCode
 
 OFFSET_FETCH = 9
 HEARTBEAT = 12
 DESCRIBE_GROUPS = 15
 
-_LOADING = 14  # COORDINATOR_LOAD_IN_PROGRESS
-_NOT_AVAILABLE = 15
-_NOT_COORDINATOR = 16
-_ILLEGAL_GENERATION = 22
-_REBALANCING = 27
+_COORDINATOR_NOT_READY = (
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_COORDINATOR,
+)
 _GENERATIONS = range(1, 200)
-
-Answer = TypeVar("Answer")
 
 
 class GroupMember(NamedTuple):
@@ -48,22 +45,9 @@ def _string(answer: Reader) -> str:
     return value
 
 
-def _when_loaded(question: Callable[[], Answer]) -> Answer:
-    """Ask again while the coordinator loads the group, as after a start."""
-    deadline = time.monotonic() + 30
-    while True:
-        try:
-            return question()
-        except AnswerError as error:
-            waits = error.code in (_LOADING, _NOT_AVAILABLE, _NOT_COORDINATOR)
-            if not waits or time.monotonic() > deadline:
-                raise
-        time.sleep(0.01)
-
-
 def describe(wire: Wire, group: str) -> Group:
     """DescribeGroups v4."""
-    return _when_loaded(lambda: _describe(wire, group))
+    return retry_on_errors(lambda: _describe(wire, group), _COORDINATOR_NOT_READY)
 
 
 def _describe(wire: Wire, group: str) -> Group:
@@ -86,7 +70,9 @@ def _describe(wire: Wire, group: str) -> Group:
 
 def committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int, int]:
     """OffsetFetch v5: the committed offset of each partition, -1 where there is none."""
-    return _when_loaded(lambda: _committed(wire, group, topic, partitions))
+    return retry_on_errors(
+        lambda: _committed(wire, group, topic, partitions), _COORDINATOR_NOT_READY
+    )
 
 
 def _committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int, int]:
@@ -112,9 +98,9 @@ def generation(wire: Wire, group: str) -> int:
     member = describe(wire, group).members[0]
     for candidate in _GENERATIONS:
         code = _heartbeat(wire, group, candidate, member)
-        if code in (0, _REBALANCING):
+        if code in (ErrorCode.NONE, ErrorCode.REBALANCE_IN_PROGRESS):
             return candidate
-        assert code == _ILLEGAL_GENERATION, f"Heartbeat of {member} answers {code}"
+        assert code == ErrorCode.ILLEGAL_GENERATION, f"Heartbeat of {member} answers {code}"
     raise AssertionError(f"{group} is in none of the generations {_GENERATIONS}")
 
 

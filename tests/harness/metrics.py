@@ -1,9 +1,8 @@
 """Asks a node's HTTP port, and reads its metrics as strictly as Prometheus does."""
 
 import re
-import time
-from collections.abc import Callable, Iterable
-from contextlib import closing, suppress
+from collections.abc import Iterable
+from contextlib import closing
 from http.client import HTTPConnection
 
 _LABEL = r'(\w+)="((?:[^"\\]|\\["\\n])*)"'
@@ -16,17 +15,6 @@ def get(address: str, path: str, timeout_s: float = 60) -> tuple[int, str]:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read().decode()
-
-
-def until(is_so: Callable[[], object], timeout_s: float = 90) -> None:
-    """Ask until the answer is true; nobody may listen meanwhile."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        with suppress(ConnectionError):
-            if is_so():
-                return
-        assert time.monotonic() < deadline, f"not so after {timeout_s} s"
-        time.sleep(0.05)
 
 
 class Samples:

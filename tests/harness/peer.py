@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
-from harness.wire import Reader, Wire
+from harness.wire import SOCKET_TIMEOUT_S, Reader, Wire
 from minikafka.protocol.apis import request_header_version, response_class, response_header_version
 from minikafka.protocol.codec import decode, encode
 from minikafka.protocol.headers import RequestHeader
@@ -54,7 +54,7 @@ def framed(
 class Peer(Wire):
     """One blocking connection; requests may be pipelined with `send` and `receive`."""
 
-    def __init__(self, host: str, port: int, timeout_s: float = 10) -> None:
+    def __init__(self, host: str, port: int, timeout_s: float = SOCKET_TIMEOUT_S) -> None:
         super().__init__(host, port, timeout_s)
         self._expected: deque[tuple[int, int, int]] = deque()
         self._correlation_id = 0

@@ -4,14 +4,14 @@
 """
 
 import json
-import time
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from harness import go, java_programs
-from harness.client_process import PATIENCE_S, ClientProcess, python_command
+from harness.client_process import ClientProcess, python_command
 from harness.peer import Peer
 from harness.sdk_topics import ask_admin
+from harness.waiting import wait_until
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -110,14 +110,14 @@ def begin_at_earliest(bootstrap: str, group: str) -> None:
     resource = DescribeConfigsResource(
         resource_type=ResourceType.GROUP, resource_name=group, configuration_keys=[key]
     )
-    for address in bootstrap.split(","):
+    request = DescribeConfigsRequest(resources=[resource])
+
+    def is_applied_at(address: str) -> bool:
         host, port = address.split(":")
-        with Peer(host, int(port), PATIENCE_S) as peer:
-            deadline = time.monotonic() + PATIENCE_S
-            request = DescribeConfigsRequest(resources=[resource])
-            while peer.call(request, 4).results[0].configs[0].value != "earliest":
-                assert time.monotonic() < deadline, f"{address} has not heard of it"
-                time.sleep(0.01)
+        with Peer(host, int(port)) as peer:
+            return bool(peer.call(request, 4).results[0].configs[0].value == "earliest")
+
+    wait_until(lambda: all(map(is_applied_at, bootstrap.split(","))), what=f"{key} on all brokers")
 
 
 def backlog(bootstrap: str, group: str) -> int | None:

@@ -13,6 +13,7 @@ import asyncio
 from collections.abc import Callable
 from random import Random
 
+from harness.waiting import WaitTimedOut, eventually
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.records.metadata.config_record import ConfigRecord
 from minikafka.runtime.clock import AgeClock, WallClock
@@ -285,12 +286,13 @@ class SimulatedQuorum:
     async def until(
         self, what: str, condition: Callable[[], object], limit_s: float = 30.0
     ) -> None:
-        """Let the simulation go on until it is so."""
-        end = self.loop.time() + limit_s
-        while not condition():
-            if self.loop.time() > end:
-                raise Violation(f"after {limit_s} s it is not so: {what}")
-            await self.wait(0.01)
+        """Call `eventually`, but raise Violation on a timeout or as soon as a check has failed."""
+        try:
+            await eventually(lambda: self.violations or condition(), what=what, timeout_s=limit_s)
+        except WaitTimedOut as error:
+            raise Violation(str(error)) from None
+        if self.violations:
+            raise Violation(self.violations[0])
 
     async def wait(self, seconds: float) -> None:
         """Let so much virtual time pass."""

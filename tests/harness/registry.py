@@ -2,7 +2,6 @@
 
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
@@ -10,6 +9,7 @@ from pathlib import Path
 
 from harness import apache
 from harness.broker import free_port
+from harness.waiting import wait_until
 
 VERSION = "2.3.1.Final"
 HOME = Path.home() / ".cache" / "apicurio-registry"
@@ -42,11 +42,12 @@ def running_registry(directory: Path) -> Iterator[str]:
         subprocess.Popen(command, stdout=output, stderr=output, cwd=directory) as process,
     ):
         try:
-            deadline = time.monotonic() + 120
-            while not _answers(port):
-                if process.poll() is not None or time.monotonic() > deadline:
-                    raise RuntimeError(f"the registry did not start:\n{log.read_text()[-2000:]}")
-                time.sleep(0.05)
+            wait_until(
+                lambda: process.poll() is not None or _answers(port),
+                what=lambda: f"the registry to start:\n{log.read_text()[-2000:]}",
+                timeout_s=120,
+            )
+            assert process.poll() is None, f"the registry exited:\n{log.read_text()[-2000:]}"
             yield f"http://127.0.0.1:{port}{_API}"
         finally:
             process.kill()

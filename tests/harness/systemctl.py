@@ -13,10 +13,13 @@ import signal
 import socket
 import subprocess
 import sys
+import time
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-PATIENCE_S = 90
+TIMEOUT_S = 90
+POLL_S = 0.02
 
 
 def read_unit(unit: Path) -> dict[str, str]:
@@ -49,25 +52,42 @@ def start(unit: Path) -> None:
             **({} if user.pw_uid == os.geteuid() else as_user),  # type: ignore[call-overload]  # by name
         )
         unit.with_suffix(".pid").write_text(str(process.pid))
-        ended = os.pidfd_open(process.pid)
-        while values["Type"] == "notify":
-            ready, _, _ = select.select([manager.fileno(), ended], [], [], PATIENCE_S)
-            if manager.fileno() not in ready:
-                sys.exit(f"the start has failed:\n{unit.with_suffix('.journal').read_text()}")
-            if b"READY=1" in manager.recv(4096).split():
+        if values["Type"] != "notify":
+            return
+        for _ in _polls():
+            readable = select.select([manager], [], [], 0)[0]
+            if readable and b"READY=1" in manager.recv(4096).split():
                 return
+            if process.poll() is not None:
+                break
+        sys.exit(f"the service failed to start:\n{unit.with_suffix('.journal').read_text()}")
 
 
 def stop(unit: Path, number: int = signal.SIGTERM) -> None:
     with suppress(FileNotFoundError, ProcessLookupError):
         pid = int(unit.with_suffix(".pid").read_text())
         unit.with_suffix(".pid").unlink()
-        process = os.pidfd_open(pid)
-        signal.pidfd_send_signal(process, number)
-        has_ended = select.select([process], [], [], PATIENCE_S)[0]
-        os.close(process)
-        if not has_ended:
-            sys.exit("the stop has timed out")
+        os.kill(pid, number)
+        if not any(_has_exited(pid) for _ in _polls()):
+            sys.exit("the service did not stop in time")
+
+
+def _polls() -> Iterator[None]:
+    """Yield repeatedly until the timeout. This standalone script cannot import `wait_until`."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        yield
+        time.sleep(POLL_S)
+
+
+def _has_exited(pid: int) -> bool:
+    """Return whether a process is gone or a zombie. Not every Python has `os.pidfd_open`."""
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+    # The files and sockets of a zombie stay open until its last thread has exited.
+    return "State:\tZ" in status and "Threads:\t1\n" in status
 
 
 if __name__ == "__main__":

@@ -19,6 +19,10 @@ Tolerated = type[Exception] | tuple[type[Exception], ...]
 Description = str | Callable[[], object]
 
 
+class WaitTimedOut(AssertionError):
+    """The condition did not become true within the timeout."""
+
+
 def wait_until(
     probe: Callable[[], T],
     accept: Callable[[T], object] = bool,
@@ -30,8 +34,8 @@ def wait_until(
 ) -> T:
     """Call `probe` until `accept` is true for its result, and return that result.
 
-    An exception of a type in `tolerate` counts as "not yet". After `timeout_s` this raises an
-    AssertionError with the last result and with `what`, which may be a function.
+    An exception of a type in `tolerate` counts as "not yet". After `timeout_s` this raises
+    WaitTimedOut with the last result and with `what`, which may be a function.
     """
     deadline = time.monotonic() + timeout_s
     while True:
@@ -99,6 +103,6 @@ async def eventually(
         await asyncio.sleep(interval_s)
 
 
-def _timed_out(what: Description, timeout_s: float, last: object) -> AssertionError:
+def _timed_out(what: Description, timeout_s: float, last: object) -> WaitTimedOut:
     subject = (what() if callable(what) else what) or "a condition"
-    return AssertionError(f"Waited {timeout_s:g} s for {subject}. The last result was {last!r}.")
+    return WaitTimedOut(f"Waited {timeout_s:g} s for {subject}. The last result was {last!r}.")

@@ -5,9 +5,12 @@ It knows nothing of minikafka's own codec, so that a mistake there cannot hide i
 
 import socket
 import struct
-import time
 import uuid
-from typing import NamedTuple, Self
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import NamedTuple, Self, TypeVar
+
+from harness.waiting import WaitTimedOut, wait_until
 
 PRODUCE = 0
 FETCH = 1
@@ -22,6 +25,13 @@ _CLIENT_ID = b"harness"
 
 NOT_LEADER_OR_FOLLOWER = 6
 
+SOCKET_TIMEOUT_S = 45.0
+"""Long enough for a busy machine, but shorter than the 60 s `max_wait_ms` that tests send to show
+that a fetch is answered without waiting.
+"""
+
+T = TypeVar("T")
+
 
 class AnswerError(Exception):
     """An answer with an error code, where the question allows none."""
@@ -29,6 +39,25 @@ class AnswerError(Exception):
     def __init__(self, what: str, code: int) -> None:
         super().__init__(f"{what} answers error {code}")
         self.code = code
+
+
+def retry_on_errors(call: Callable[[], T], codes: Collection[int], timeout_s: float = 30) -> T:
+    """Repeat `call` while it fails with one of the error `codes`, and return its result.
+
+    After `timeout_s`, the AnswerError of one last attempt is raised.
+    """
+
+    def attempt() -> list[T]:
+        try:
+            return [call()]
+        except AnswerError as error:
+            if error.code not in codes:
+                raise
+            return []
+
+    with suppress(WaitTimedOut):
+        return wait_until(attempt, timeout_s=timeout_s, interval_s=0.001)[0]
+    return call()
 
 
 class TopicDescription(NamedTuple):
@@ -114,7 +143,7 @@ class Reader:
 class Wire:
     """One blocking connection to a broker."""
 
-    def __init__(self, host: str, port: int, timeout_s: float = 10) -> None:
+    def __init__(self, host: str, port: int, timeout_s: float = SOCKET_TIMEOUT_S) -> None:
         self.socket = socket.create_connection((host, port), timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
@@ -197,17 +226,29 @@ class Wire:
         answer.take(4 + 4)  # throttle time, topic count
         answer.take(answer.unpack("h"))
         answer.expect_success(f"CreateTopics for {name}")
-        while sorted(self.describe_topic(name).leaders.values()) != [0] * partitions:
-            time.sleep(0.001)
+        wait_until(
+            lambda: list(self.describe_topic(name).leaders.values()),
+            lambda leaders: leaders == [0] * partitions,
+            what=f"the leaders of {name}",
+            interval_s=0.001,
+        )
         for partition in range(partitions):
             self.end_offset(name, partition)
 
     def delete_topic(self, name: str) -> None:
+        """Delete a topic and wait until this broker's metadata no longer contains it."""
+        deleted_id = self.describe_topic(name).topic_id
         body = struct.pack(">i", 1) + string(name) + struct.pack(">i", 30_000)
         answer = self.ask(request(DELETE_TOPICS, 3, body))
         answer.take(4 + 4)
         answer.take(answer.unpack("h"))
         answer.expect_success(f"DeleteTopics for {name}")
+        wait_until(
+            lambda: self.describe_topic(name),
+            lambda topic: topic.error_code or topic.topic_id != deleted_id,
+            what=f"the deletion of {name}",
+            interval_s=0.001,
+        )
 
     def end_offset(self, topic: str, partition: int = 0) -> int:
         """The high watermark (ListOffsets v1 for timestamp -1).
@@ -215,14 +256,7 @@ class Wire:
         Metadata may be ahead of the replica, after a start as after a creation: while the named
         leader denies it, the question is asked again.
         """
-        deadline = time.monotonic() + 10
-        while True:
-            try:
-                return self._end_offset(topic, partition)
-            except AnswerError as error:
-                if error.code != NOT_LEADER_OR_FOLLOWER or time.monotonic() > deadline:
-                    raise
-            time.sleep(0.001)
+        return retry_on_errors(lambda: self._end_offset(topic, partition), [NOT_LEADER_OR_FOLLOWER])
 
     def _end_offset(self, topic: str, partition: int) -> int:
         body = struct.pack(">ii", -1, 1) + string(topic)

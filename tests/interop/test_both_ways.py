@@ -4,7 +4,6 @@ Each pass fills a broker, ends it, starts the other one on the same directory wi
 server.properties, reads everything back, appends, ends it too, and starts the first one again.
 """
 
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -16,6 +15,7 @@ from harness.clients import CODECS
 from harness.contents import Shown, Written, commit, committed, produce, read
 from harness.java import dump_log
 from harness.peer import Peer
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
@@ -66,10 +66,7 @@ def delete_records(broker: RunningBroker, topic: str, offset: int) -> None:
         assert answer.topics[0].partitions[0].low_watermark == offset
     # A log start inside a segment outlives a kill from the next checkpoint on, with both brokers.
     checkpoint = broker.log_dir / "log-start-offset-checkpoint"
-    deadline = time.monotonic() + 60
-    while f"{topic} 0 {offset}" not in checkpoint.read_text():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    wait_until(lambda: f"{topic} 0 {offset}" in checkpoint.read_text(), what="the checkpoint")
 
 
 def create_topics(broker: RunningBroker) -> None:

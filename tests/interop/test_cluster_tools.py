@@ -120,6 +120,7 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     cluster, victim = tools.cluster, tools.victim
     victim.kill()
     cluster.wait_in_sync(LED, count=2)
+    cluster.wait_for_partitions("the loss of the leader", [ALONE], lambda each: each.leader_id < 0)
     led = {f"{LED}-{index}" for index in range(3)}
     # The one replica of `alone` is gone; `thin` never had one on the victim.
     assert tools.topics("--under-replicated-partitions").keys() >= led
@@ -133,18 +134,14 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     assert tools.topics("--under-replicated-partitions") == {}
     where = [*tools.where, "--election-type", "preferred", "--all-topic-partitions"]
     tools.run("kafka-leader-election", *where)
-    cluster.until("the preferred leaders", lambda: all_preferred(cluster))
-
-
-def all_preferred(cluster: RunningCluster) -> bool:
-    (topic,) = cluster.metadata(LED).topics
-    return all(each.leader_id == each.replica_nodes[0] for each in topic.partitions)
+    cluster.wait_for_preferred_leaders(LED)
 
 
 def bring_back(cluster: RunningCluster, node: Node) -> None:
     node.spawn()
     cluster.wait_unfenced()
     cluster.wait_in_sync(LED)
+    cluster.wait_in_sync(ALONE, count=1)
 
 
 def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> None:
@@ -156,11 +153,9 @@ def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> N
     printed = tools.run("kafka-reassign-partitions", *where, "--execute", "--throttle", "10000000")
     assert "Successfully started partition reassignment" in printed
 
-    def moved() -> bool:
-        found = tools.cluster.partition(THIN)
-        return found is not None and list(found.replica_nodes) == target
-
-    tools.cluster.until("the new replicas", moved)
+    tools.cluster.wait_for_partitions(
+        "the move", [THIN], lambda each: list(each.replica_nodes) == target
+    )
     printed = tools.run("kafka-reassign-partitions", *where, "--verify")
     assert f"Reassignment of partition {THIN}-0 is completed." in printed
     assert "Clearing broker-level throttles" in printed

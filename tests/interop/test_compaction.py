@@ -4,8 +4,7 @@ Kafka fills it, for its producers are transactional too; every batch is a segmen
 """
 
 import shutil
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ from harness.clients import CODECS
 from harness.contents import Written, commit, committed, produce, read
 from harness.java import dump_log
 from harness.peer import Peer
+from harness.waiting import wait_until
 
 TOPIC = "compacted"
 GROUP = "readers"
@@ -62,13 +62,6 @@ def broker(tmp_path: Path) -> Iterator[ShortLived]:
     broker.kill()
 
 
-def wait_until(holds: Callable[[], bool], broker: RunningBroker) -> None:
-    deadline = time.monotonic() + 60
-    while not holds():
-        assert time.monotonic() < deadline, broker.output_tail()
-        time.sleep(0.05)
-
-
 def fill(broker: RunningBroker) -> None:
     """Superseded, deleted, aborted and live records in every codec; offsets of a group."""
     with Peer(broker.host, broker.port, timeout_s=60) as peer:
@@ -100,7 +93,7 @@ def compact_all(broker: ShortLived) -> None:
     broker.start()
     wait_until(
         lambda: all(broker.clean_offsets().get(topic, 0) >= end for topic, end in active.items()),
-        broker,
+        what=lambda: f"the log cleaner:\n{broker.output_tail()}",
     )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.clients import ConfluentKafka, Keyed
-from harness.members import LIBRARIES, Member, share
+from harness.members import LIBRARIES, Member, wait_for_balanced_assignment
 from harness.peer import Peer
 
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -67,7 +67,7 @@ class Story(ExitStack):
         assert len(self.describe().members) == 2
         self.settle([static, dies])
 
-        dies.die()
+        dies.kill()
         self.settle([static])
 
     def restart(self, static: Member, others: list[Member]) -> Member:
@@ -108,7 +108,7 @@ class Story(ExitStack):
 
     def settle(self, members: Sequence[Member]) -> None:
         """Members and broker agree on equal shares; new records are read once, and committed."""
-        share(members, PARTITIONS, [PARTITIONS // len(members)] * len(members))
+        wait_for_balanced_assignment(members, PARTITIONS)
         members[0].wait_until(lambda: self.describe().group_state == "Stable")
         assigned = {
             each.client_id: set(each.assignment.topic_partitions[0].partitions)

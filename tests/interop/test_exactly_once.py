@@ -23,6 +23,7 @@ from harness import go, queue_workers, word_count
 from harness.client_process import ClientProcess, python_command
 from harness.cluster import RunningCluster
 from harness.queue_workers import QueueWorker
+from harness.waiting import wait_until
 
 pytestmark = pytest.mark.kills
 
@@ -30,7 +31,6 @@ DURATION_S = float(os.environ.get("MINIKAFKA_EXACTLY_ONCE_S", "600"))
 PARTITIONS = 3
 LINES_PER_S = 100
 WORDS = 50
-PATIENCE_S = 180
 COPIERS = ("confluent-kafka", "franz-go")
 COUNTERS = ("classic", "streams")
 QUEUE = "queue"
@@ -90,15 +90,19 @@ class Pipeline(ExitStack):
         self.feed.poll(0)
 
     def run_until(self, is_done: Callable[[], bool], lines_per_s: int = LINES_PER_S) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while not is_done():
+        def step() -> bool:
+            if is_done():
+                return True
             self.write(lines_per_s // 20)
             for message in self.reader.consume(100_000, 1 / 20):
                 if not message.error():
                     values = self.output[message.topic()][message.partition()]
                     values.append(message.value().decode())
-            assert all(each.process.poll() is None for each in self.services), self.story()
-            assert time.monotonic() < deadline, self.story()
+            for service in self.services:
+                service.assert_alive()
+            return False
+
+        wait_until(step, what=self.story, timeout_s=180, interval_s=0)
 
     def run_for(self, duration_s: float, lines_per_s: int = LINES_PER_S) -> None:
         end = time.monotonic() + duration_s

@@ -7,8 +7,11 @@ from pathlib import Path
 from harness import kcat
 from harness.broker import RunningBroker
 from harness.clients import PYTHON_CLIENTS, Keyed
-from harness.group_member import GroupMember, settled
 from harness.java import tool
+from harness.members import (
+    start_python_member,
+    wait_for_balanced_assignment,
+)
 
 PARTITIONS = 12
 
@@ -61,12 +64,11 @@ def test_the_console_consumer_reads_as_a_group(broker: RunningBroker) -> None:
 
 def test_the_group_tool_tells_the_truth_resets_and_deletes(broker: RunningBroker) -> None:
     create_with_lines(broker, "told-topic", 24)
-    member = GroupMember(
-        "confluent-kafka", broker.bootstrap, "told", "told-topic", session_timeout_ms=6000
-    )
+    member = start_python_member("confluent-kafka", broker.bootstrap, "told", "told-topic")
     try:
-        settled([member], PARTITIONS)
+        wait_for_balanced_assignment([member], PARTITIONS)
         member.wait_until(lambda: len(member.read) == 24)
+        member.wait_until(member.commit)
         assert "told" in consumer_groups(broker, "--list").split()
         state = rows(consumer_groups(broker, "--describe", "--group", "told", "--state"))
         assert re.search(r"range\s.*Stable\s+1$|range Stable 1$", " ".join(state[0]))

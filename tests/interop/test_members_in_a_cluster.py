@@ -5,15 +5,24 @@ controller. So each of them moves away from under it, and everything that is wri
 be read and committed by the same members.
 """
 
-import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 from harness import members_truth
+from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
 from harness.cluster import RunningCluster
-from harness.members import LIBRARIES, OUR_SDK, PATIENCE_S, Library, Member, member_class, share
+from harness.members import (
+    LIBRARIES,
+    OUR_SDK,
+    Library,
+    Member,
+    member_class,
+    wait_for_balanced_assignment,
+)
+from harness.waiting import TIMEOUT_S
 
 TOPIC = "lived-through"
 PARTITIONS = 6
@@ -21,7 +30,7 @@ LINES = 60
 SESSION_MS = 45_000
 LONG_ROUNDS = 5
 # Of all clients together, on a machine that is busy with nodes and clients.
-_TOGETHER_S = 4 * PATIENCE_S
+_TOGETHER_S = 4 * TIMEOUT_S
 
 
 class Story:
@@ -44,12 +53,11 @@ class Story:
     def close(self) -> None:
         for members in self.groups.values():
             for member in members:
-                member.die()
+                member.kill()
 
     def settle(self) -> None:
         for members in self.groups.values():
-            sizes = [PARTITIONS // len(members)] * len(members)
-            share(members, PARTITIONS, sizes, _TOGETHER_S)
+            wait_for_balanced_assignment(members, PARTITIONS, _TOGETHER_S)
 
     def write_and_read(self) -> None:
         """Every group reads everything that was ever written, and commits it."""
@@ -57,26 +65,26 @@ class Story:
         self.lines += new
         records = [Keyed(line.encode(), line.encode()) for line in new]
         ConfluentKafka().produce(self.cluster.bootstrap, TOPIC, records)
-        deadline = time.monotonic() + _TOGETHER_S
         for name, members in self.groups.items():
-            while {read.value for member in members for read in member.read} != set(self.lines):
-                self._goes_on(members, deadline, f"{name} lacks lines")
-            while not self._committed_all(name):
-                for member in members:
-                    member.commit()
-                self._goes_on(members, deadline, f"{name} has not committed")
+            for what, condition in (("read", self._has_read_all), ("commit", self._commit_all)):
+                wait_for_clients(
+                    members,
+                    partial(condition, name),
+                    what=f"{name} to {what} all lines",
+                    timeout_s=_TOGETHER_S,
+                )
 
-    def _goes_on(self, members: list[Member], deadline: float, what: str) -> None:
-        stories = "\n".join(member.story() for member in members)
-        assert all(member.process.poll() is None for member in members), f"ended: {stories}"
-        assert time.monotonic() < deadline, f"{what}: {stories}"
-        time.sleep(0.05)
+    def _has_read_all(self, group: str) -> bool:
+        read = {record.value for member in self.groups[group] for record in member.read}
+        return read == set(self.lines)
 
-    def _committed_all(self, group: str) -> bool:
+    def _commit_all(self, group: str) -> bool:
+        for member in self.groups[group]:
+            member.commit()
         coordinator = self.cluster.coordinator(group)
         if not coordinator.answers:
             return False
-        with coordinator.peer() as peer:
+        with coordinator.peer(TIMEOUT_S) as peer:
             committed = members_truth.committed(peer, group, TOPIC, PARTITIONS)
         return sum(committed.values()) == len(self.lines)
 

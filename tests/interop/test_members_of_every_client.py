@@ -8,7 +8,6 @@ likes (Kafka's own does), and read what it had not yet committed again.
 """
 
 import itertools
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -18,9 +17,11 @@ from pathlib import Path
 import pytest
 from harness import members_truth
 from harness.broker import RunningBroker, Software, target
+from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
 from harness.java_programs import GroupTool
-from harness.members import LIBRARIES, PATIENCE_S, Library, Member, member_class, share
+from harness.members import LIBRARIES, Library, Member, member_class, wait_for_balanced_assignment
+from harness.waiting import TIMEOUT_S
 
 TOPIC = "story"
 GROUP = "readers"
@@ -50,7 +51,7 @@ class Story:
 
     def close(self) -> None:
         for member in self.started:
-            member.die()
+            member.kill()
         self.broker.kill()
 
     def tell(self) -> None:
@@ -62,7 +63,7 @@ class Story:
             members = self.static_members_are_restarted_one_by_one()
         else:
             members = [self.start(client_id) for client_id in ("one", "two", "three")]
-            share(members, PARTITIONS, (4, 4, 4))
+            wait_for_balanced_assignment(members, PARTITIONS)
             self.read_and_commit(members)
         self.the_broker_is_killed_and_restarted(members)
         self.nothing_of_a_living_group_is_changed()
@@ -77,16 +78,16 @@ class Story:
             self.start("dies", SHORT_SESSION_MS),
             self.start("leaves"),
         ]
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
         self.the_tool_shows(members)
 
         leaves.leave()
-        share([stays, dies], PARTITIONS, (6, 6), WITHIN_LONG_SESSION_S)
+        wait_for_balanced_assignment([stays, dies], PARTITIONS, WITHIN_LONG_SESSION_S)
         self.read_and_commit([stays, dies])
 
-        dies.die()
-        waited_s = share([stays], PARTITIONS, (12,))
+        dies.kill()
+        waited_s = wait_for_balanced_assignment([stays], PARTITIONS)
         assert waited_s > 1, "a member was given up while its session lasted"
         self.read_and_commit([stays])
         self.the_tool_shows([stays])
@@ -95,7 +96,7 @@ class Story:
     def static_members_are_restarted_one_by_one(self) -> list[Member]:
         """One of them is the leader, whose return is the harder case."""
         members = [self.start(name, instance=name) for name in ("one", "two", "three")]
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
         self.the_tool_shows(members)
         before = self.generation()
@@ -104,12 +105,12 @@ class Story:
             told = [member.changes_count for member in others]
             owned = restarts.owned
             if position == 0:
-                restarts.die()
+                restarts.kill()
             else:
                 restarts.leave()
             back = self.start(restarts.client_id, instance=restarts.instance)
             members[position] = back
-            share(members, PARTITIONS, (4, 4, 4), WITHIN_LONG_SESSION_S)
+            wait_for_balanced_assignment(members, PARTITIONS, WITHIN_LONG_SESSION_S)
             assert back.owned == owned
             assert [member.changes_count for member in others] == told
             assert self.generation() == before
@@ -123,17 +124,18 @@ class Story:
         assert self.committed() == before
         self.produce()
         ends = self.ends()
-        # A member that begins anew may leave its old self behind until its session ends.
-        deadline = time.monotonic() + LONG_SESSION_MS / 1000 + PATIENCE_S
-        while self.committed() != ends:
-            assert time.monotonic() < deadline, [member.story() for member in members]
+
+        def commit_all() -> bool:
             for member in members:
                 member.commit()
-            time.sleep(0.05)
+            return self.committed() == ends
+
+        # A member that rejoins with a new id leaves its old id behind until that session expires.
+        wait_for_clients(members, commit_all, timeout_s=LONG_SESSION_MS / 1000 + TIMEOUT_S)
+        wait_for_clients(members, lambda: set(self.read()) == set(self.lines))
         for value, times in Counter(self.read()).items():
             assert times == 1 or value in self.lines[-LINES:], f"{value} was read {times} times"
-        assert set(self.read()) == set(self.lines)
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         assert self.member_ids() == ids or not self.client.keeps_member_id
         self.the_tool_shows(members)
 

@@ -14,7 +14,7 @@ import pytest
 import trustme
 import uvloop
 from cryptography.hazmat.primitives import serialization
-from harness.broker import RunningBroker, Software, free_port, new_id
+from harness.broker import Listener, RunningBroker, Software, free_port, new_id
 from harness.documents import load_examples
 
 from minikafka_client import (
@@ -65,13 +65,9 @@ def write_certificates(directory: Path) -> None:
         (directory / f"{name}.pem").write_bytes(pem + issued.cert_chain_pems[0].bytes())
 
 
-def listener_settings(broker: RunningBroker, addresses: dict[str, str]) -> dict[str, str]:
-    advertised = ",".join(f"{name}://{address}" for name, address in addresses.items())
-    protocols = {**LISTENERS, "PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
+def secured_settings(broker: RunningBroker, listeners: list[Listener]) -> dict[str, str]:
     settings = {
-        "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
-        "advertised.listeners": advertised,
-        "listener.security.protocol.map": ",".join(map(":".join, protocols.items())),
+        **broker.listener_settings(*listeners),
         "num.network.threads": "1",
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": str(broker.directory / "broker.pem"),
@@ -106,9 +102,10 @@ def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     users = [f"-SSCRAM-SHA-{bits}=[name=alice,password={PASSWORD}]" for bits in (256, 512)]
     done = minikafka("storage", "format", "-c", broker.properties_file, "-t", new_id(), *users)
     assert done.returncode == 0, done.stderr
-    addresses = {name: f"127.0.0.1:{free_port()}" for name in LISTENERS}
+    listeners = [Listener(name, free_port(), protocol) for name, protocol in LISTENERS.items()]
+    addresses = {each.name: f"{broker.host}:{each.port}" for each in listeners}
     addresses["PLAINTEXT"] = broker.bootstrap
-    broker.configure(listener_settings(broker, addresses))
+    broker.configure(secured_settings(broker, listeners))
     with broker:
         yield Secured(addresses, directory)
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port
 from harness.certificates import Identity
 from harness.clients import ConfluentKafka, Keyed
 from harness.logins import SETTINGS, SHA_256, SHA_512, password_change
@@ -26,17 +26,14 @@ def secured_settings(broker: RunningBroker, ports: dict[str, int]) -> dict[str, 
     root, directory = Identity("CN=root"), broker.directory
     (directory / "ca.pem").write_text(root.pem)
     Identity("CN=alice", root).write_pem(directory / "alice.pem")
-    urls = ",".join(f"{name}://{broker.host}:{port}" for name, port in ports.items())
-    protocols = PROTOCOLS | {"PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
+    listeners = [Listener(name, ports[name], protocol) for name, protocol in PROTOCOLS.items()]
     logins = {
         key.replace(".client.", f".{name}."): value
         for key, value in SETTINGS.items()
         for name in ("login", "both")
     }
     return logins | {
-        "listeners": f"{urls},CONTROLLER://{broker.host}:{broker.controller_port}",
-        "advertised.listeners": urls,
-        "listener.security.protocol.map": ",".join(map(":".join, protocols.items())),
+        **broker.listener_settings(*listeners),
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": Identity("CN=broker", root).write_pem(directory / "broker.pem"),
         "ssl.truststore.type": "PEM",

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from harness.broker import PROJECT
+from harness.waiting import TIMEOUT_S
 
-PATIENCE_S = 60
 SHELLS = {
     "bash --norc -i": 'eval "$(minikafka completion bash)"',
     "zsh -f -i": "autoload -U compinit; compinit -u -D; source <(minikafka completion zsh)",
@@ -53,6 +53,6 @@ def test_tab_completes_commands_actions_options_and_files(shell: str, tmp_path: 
 def shown_until(terminal: int, end: bytes) -> str:
     shown = b""
     while end not in shown:
-        assert select.select([terminal], [], [], PATIENCE_S)[0], shown
+        assert select.select([terminal], [], [], TIMEOUT_S)[0], shown
         shown += os.read(terminal, 4096)
     return shown.decode(errors="replace")

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import time
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -31,10 +30,11 @@ from harness.journal import (
     tiles,
 )
 from harness.kcat import Feeder
+from harness.waiting import wait_until
 
 TOPIC = "stdlib"
 PARTITIONS = 6
-PATIENCE_S = 180
+READ_TIMEOUT_S = 180
 JAVA = "kafka-verifiable-consumer"
 UTF_8 = ("-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dsun.stdout.encoding=UTF-8")
 CLIENTS = ("confluent-kafka", "aiokafka", "kafka-python", JAVA)
@@ -87,7 +87,7 @@ class Member:
     def leave(self) -> None:
         self.process.terminate()
 
-    def die(self) -> None:
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
 
@@ -113,9 +113,14 @@ class Groups:
             members.append(Member(self.broker, client, name))
         return [members[-1] for members in self.members.values()]
 
-    def all_committed(self, count: int) -> bool:
-        return all(
-            sum(committed(self.broker, client, TOPIC, PARTITIONS)) >= count for client in CLIENTS
+    def wait_for_commits(self, count: int) -> None:
+        """Wait until every group has committed at least `count` records."""
+        wait_until(
+            lambda: [sum(committed(self.broker, client, TOPIC, PARTITIONS)) for client in CLIENTS],
+            lambda counts: min(counts) >= count,
+            what=f"{count} committed records in every group",
+            timeout_s=READ_TIMEOUT_S,
+            interval_s=0.1,
         )
 
     def read_journals(self) -> None:
@@ -125,7 +130,7 @@ class Groups:
     def end(self) -> None:
         for members in self.members.values():
             for member in members:
-                member.die()
+                member.kill()
 
 
 def committed(broker: RunningBroker, group: str, topic: str, partitions: int) -> list[int]:
@@ -138,15 +143,13 @@ def committed(broker: RunningBroker, group: str, topic: str, partitions: int) ->
         asking.close()
 
 
-def wait_until(true: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not true():
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.1)
-
-
 def wait_for_all(members: Sequence[Member], true: Callable[[Member], bool]) -> None:
-    wait_until(lambda: all(map(true, members)), true.__name__)
+    wait_until(
+        lambda: all(map(true, members)),
+        what=true.__name__,
+        timeout_s=READ_TIMEOUT_S,
+        interval_s=0.1,
+    )
 
 
 @pytest.fixture(scope="module")
@@ -174,16 +177,16 @@ def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iter
             for member in leaving:
                 member.leave()
             staying = groups.start("stays")
-            wait_until(lambda: groups.all_committed(quarter // 2), "an eighth is read")
+            groups.wait_for_commits(quarter // 2)
             broker.kill()
             feeder.feed(lines[2 * quarter : 3 * quarter])
             broker.start()
             wait_for_all(staying, Member.is_assigned)
             feeder.feed(lines[3 * quarter :])
             for member in dying:
-                member.die()
+                member.kill()
             feeder.finish()
-            wait_until(lambda: groups.all_committed(len(lines)), "all is committed")
+            groups.wait_for_commits(len(lines))
             for member in staying:
                 member.leave()
             for member in leaving + staying:
@@ -246,7 +249,7 @@ def test_a_commit_that_is_lost_or_made_up_is_found(
     def read_up_to(name: str, offset: int) -> None:
         member = Member(broker, group, name, topic)
         members.append(member)
-        wait_until(lambda: committed(broker, group, topic, 1) == [offset], "it has read all")
+        wait_until(lambda: committed(broker, group, topic, 1) == [offset], timeout_s=READ_TIMEOUT_S)
         member.leave()
         assert member.process.wait(60) == 0
 
@@ -269,4 +272,4 @@ def test_a_commit_that_is_lost_or_made_up_is_found(
                 tiles(found, 2 * half)
     finally:
         for member in members:
-            member.die()
+            member.kill()

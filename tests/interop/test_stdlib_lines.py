@@ -1,7 +1,6 @@
 """Every line of the standard library, produced through two kills and read by four clients."""
 
 import re
-import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -13,10 +12,10 @@ from harness.clients import PYTHON_CLIENTS, Client, Keyed, Stored
 from harness.java import dump_log
 from harness.kcat import Feeder, Kcat
 from harness.segments import segment_files
+from harness.waiting import wait_until
 
 TOPIC = "stdlib"
 PARTITIONS = 6
-PATIENCE_S = 240
 
 
 class Produced(NamedTuple):
@@ -54,10 +53,9 @@ def produced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Produced]:
 
 def kill_between(broker: RunningBroker, at_least: int, fewer_than: int) -> None:
     """SIGKILL once so many lines are in the log, while more of those fed are on their way."""
-    deadline = time.monotonic() + PATIENCE_S
-    while (stored := in_log(broker)) < at_least:
-        assert time.monotonic() < deadline, f"{stored} of {at_least} lines are in the log"
-        time.sleep(0.002)
+    stored = wait_until(
+        lambda: in_log(broker), lambda count: count >= at_least, timeout_s=240, interval_s=0.002
+    )
     broker.kill()
     assert stored < fewer_than, "everything fed was stored before the broker was killed"
 

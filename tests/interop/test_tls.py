@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 from harness import apache
-from harness.broker import RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port
 from harness.certificates import Identity
 from harness.java import tool
 
@@ -41,14 +41,12 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
     }
     properties = tmp_path / "client.properties"
     properties.write_text("".join(f"{key}={value}\n" for key, value in client.items()))
-    broker, secured = RunningBroker(tmp_path / "broker"), f"127.0.0.1:{free_port()}"
-    advertised = f"PLAINTEXT://{broker.bootstrap},SSL://{secured}"
+    broker, port = RunningBroker(tmp_path / "broker"), free_port()
+    secured = f"{broker.host}:{port}"
     broker.configure(
         trust
         | {
-            "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
-            "advertised.listeners": advertised,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+            **broker.listener_settings(Listener("SSL", port, "SSL")),
             "ssl.keystore.location": str(tmp_path / "broker.jks"),
             "ssl.keystore.password": "store-secret",
             "ssl.key.password": "key-secret",

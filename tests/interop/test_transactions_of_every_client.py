@@ -60,5 +60,5 @@ def test_commit_abort_and_fencing(cluster: RunningCluster, library: Library) -> 
         assert re.search("(?i)fence|epoch|code = 90", zombie.refusal("commit") or "accepted")
         assert_reads(reader, "first", "second", "third")
 
-    with cluster.coordinator(group).peer() as peer:
+    with cluster.coordinator(group).peer(60) as peer:
         assert members_truth.committed(peer, group, name, 1) == {0: 3 if sends_offsets else -1}

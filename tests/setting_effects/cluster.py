@@ -2,7 +2,8 @@
 
 import asyncio
 from contextlib import contextmanager
-from inspect import isawaitable
+
+from harness.waiting import eventually
 
 from minikafka.channel.connector import Connector
 from minikafka.channel.errors import ChannelError
@@ -70,11 +71,9 @@ class Cluster:
             self.nodes[broker].resume()
 
     async def until(self, condition, at_most_s=30):
-        """Wait until `condition()` is true."""
-        deadline = self.time() + at_most_s + self.slack_s
-        while not (await found if isawaitable(found := condition()) else found):
-            assert self.time() < deadline, f"not within {at_most_s} s"
-            await asyncio.sleep(min(at_most_s / 20, 0.5))
+        """Call `eventually` with a timeout that includes the slack of real processes."""
+        interval_s = min(at_most_s / 20, 0.5)
+        await eventually(condition, timeout_s=at_most_s + self.slack_s, interval_s=interval_s)
 
     @contextmanager
     def takes(self, at_least_s, at_most_s=float("inf")):

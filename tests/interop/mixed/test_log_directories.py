@@ -29,8 +29,7 @@ def test_others_lead_what_was_in_a_directory_that_fails(
     broker.configure(
         settings
         | {
-            "process.roles": "broker",
-            "listeners": f"PLAINTEXT://{broker.bootstrap}",
+            **broker.listener_settings(roles="broker"),
             "log.dirs": ",".join(map(str, directories)),
             "metadata.log.dir": str(broker.directory / "metadata"),
         }

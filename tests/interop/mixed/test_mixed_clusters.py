@@ -4,7 +4,6 @@
 with the test.
 """
 
-import time
 from collections.abc import Callable, Iterator
 from itertools import count
 from pathlib import Path
@@ -19,7 +18,7 @@ from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 
 OURS = target()
 APACHE = Software.APACHE
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 # What librdkafka takes for final in an answer of a coordinator, and what passes when that is there
 # and has read its log: Apache Kafka's does both in threads of its own, and answers so for a tenth
 # of a second after others have begun to name it.
@@ -96,6 +95,7 @@ def test_nodes_of_either_kind_lead_partitions(cluster: RunningCluster) -> None:
     """Every node leads the partition it is preferred for, while two of the others follow."""
     with loaded(cluster) as load:
         cluster.elect_preferred(TOPIC, PARTITIONS)
+        cluster.wait_for_preferred_leaders(TOPIC)
         leaders = [cluster.leader(TOPIC, index).node_id for index in range(PARTITIONS)]
         assert leaders == cluster.node_ids
         load.goes_on()
@@ -138,7 +138,7 @@ def test_a_cluster_is_moved_in_place_and_back(static: bool, tmp_path: Path) -> N
     ):
         for software in (OURS, APACHE):
             for node in cluster.nodes:
-                node.stop(PATIENCE_S)
+                node.stop(TIMEOUT_S)
                 load.goes_on()
                 node.software = software
                 node.spawn()
@@ -147,9 +147,9 @@ def test_a_cluster_is_moved_in_place_and_back(static: bool, tmp_path: Path) -> N
 
 
 def returned(cluster: RunningCluster, load: Load) -> None:
-    cluster.wait_unfenced(PATIENCE_S)
+    cluster.wait_unfenced(TIMEOUT_S)
     topics = (TOPIC, "__consumer_offsets") if has_offsets(cluster) else (TOPIC,)
-    cluster.wait_in_sync(*topics, timeout_s=PATIENCE_S)
+    cluster.wait_in_sync(*topics, timeout_s=TIMEOUT_S)
     load.goes_on()
 
 
@@ -160,13 +160,13 @@ def has_offsets(cluster: RunningCluster) -> bool:
 
 def coordinated_by(cluster: RunningCluster, node: Node) -> str:
     """A group, not used yet, that this node coordinates."""
-    deadline = time.monotonic() + PATIENCE_S
-    for number in count():
-        assert time.monotonic() < deadline, f"{node.node_id} coordinates nothing"
-        group = f"group-{node.node_id}-{number}"
-        if cluster.coordinator(group) is node:
-            return group
-    raise AssertionError("there is always a next number")
+    names = (f"group-{node.node_id}-{number}" for number in count())
+
+    def next_name_if_coordinated() -> str | None:
+        group = next(names)
+        return group if cluster.coordinator(group) is node else None
+
+    return cluster.until(f"a group of node {node.node_id}", next_name_if_coordinated)
 
 
 def other(cluster: RunningCluster, group: str, node: Node) -> Node | None:
@@ -194,7 +194,7 @@ def committed(cluster: RunningCluster, group: str) -> int:
         place = confluent_kafka.TopicPartition(TOPIC, 0)
         (answered,) = cluster.until(
             f"a coordinator of {group} that answers",
-            lambda: unless_moving(lambda: consumer.committed([place], PATIENCE_S)),
+            lambda: unless_moving(lambda: consumer.committed([place], TIMEOUT_S)),
         )
         assert answered.error is None, answered.error
         return int(answered.offset)

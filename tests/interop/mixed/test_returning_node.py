@@ -13,9 +13,8 @@ def test_the_leaders_oldest_snapshot_is_of_a_later_epoch(tmp_path: Path) -> None
     cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
     leader, returning = cluster.nodes
     quorum = {"controller.quorum.voters": leader.as_voter}
-    listeners = f"PLAINTEXT://{returning.bootstrap}"
     leader.configure(quorum)
-    returning.configure(quorum | {"process.roles": "broker", "listeners": listeners})
+    returning.configure(quorum | returning.listener_settings(roles="broker"))
     with cluster:
         cluster.create_topic("kept", replicas=2)
         cluster.kill()

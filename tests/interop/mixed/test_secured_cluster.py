@@ -1,8 +1,6 @@
 """Apache Kafka and minikafka in one cluster with SASL_SSL on every listener and an authorizer."""
 
-import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +9,7 @@ from harness.broker import Software, target
 from harness.certificates import Identity, client_context
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
+from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
@@ -36,7 +35,7 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 LOGIN = "org.apache.kafka.common.security"
 SCRAM = "SCRAM-SHA-512"
 USERS = ("broker", "admin", "alice")
@@ -92,24 +91,25 @@ class User:
 
     async def ask(self, node: Node, request: Message, version: int) -> Any:
         channel: Channel = await open_channel(
-            node.host, node.port, client_id="test", timeout_s=PATIENCE_S, ssl=self._tls
+            node.host, node.port, client_id="test", timeout_s=TIMEOUT_S, ssl=self._tls
         )
         try:
-            await log_in(channel, SCRAM, self._exchange(), PATIENCE_S)
+            await log_in(channel, SCRAM, self._exchange(), TIMEOUT_S)
             kind = response_class(request.api_key)
-            return await channel.call_version(request, kind, version, PATIENCE_S)
+            return await channel.call_version(request, kind, version, TIMEOUT_S)
         finally:
             channel.close()
 
-    async def until(self, node: Node, request: Message, holds: Callable[[Any], bool]) -> None:
-        """Asks in version 12 until the node is up and has learnt what makes its answer hold."""
-        async with asyncio.timeout(PATIENCE_S):
-            while True:
-                node.assert_alive()
-                with suppress(ChannelError):
-                    if holds(await self.ask(node, request, 12)):
-                        return
-                await asyncio.sleep(0.2)
+    async def wait_for_response(
+        self, node: Node, request: Message, accept: Callable[[Any], bool]
+    ) -> None:
+        """Repeat a request in version 12 until `accept` is true for the response."""
+
+        async def send() -> Any:
+            node.assert_alive()
+            return await self.ask(node, request, 12)
+
+        await eventually(send, accept, timeout_s=TIMEOUT_S, interval_s=0.2, tolerate=ChannelError)
 
     async def create(self, node: Node, topic: str) -> int:
         """Partition 0 is led by node 1, partition 1 by node 2, and each follows the other."""
@@ -122,13 +122,13 @@ class User:
         )
         return (await self.ask(node, CreateTopicsRequest(topics=[wanted]), 7)).topics[0].error_code
 
-    async def until_writes_get(self, nodes: list[Node], topic: str, code: int) -> None:
+    async def wait_for_produce_result(self, nodes: list[Node], topic: str, code: int) -> None:
         """With acks=all and a minimum ISR of two, so the other node has fetched them."""
         for index, node in enumerate(nodes):
             data = PartitionProduceData(index=index, records=build_batch([(-1, None, b"x", ())]))
             topics = [TopicProduceData(name=topic, partition_data=[data])]
             request = ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=topics)
-            await self.until(
+            await self.wait_for_response(
                 node, request, lambda r: r.responses[0].partition_responses[0].error_code == code
             )
 
@@ -168,14 +168,16 @@ async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_
         for node in nodes:
             node.spawn()
         for node in nodes:
-            await admin.until(node, MetadataRequest(), lambda answer: len(answer.brokers) == 2)
+            await admin.wait_for_response(
+                node, MetadataRequest(), lambda answer: len(answer.brokers) == 2
+            )
         for here, there in (nodes, nodes[::-1]):
             prefix = f"of-{here.node_id}."
             topic = f"{prefix}orders"
             assert (await alice.ask(there, granting(prefix), 3)).results[0].error_code == 31
             assert await alice.create(there, topic) == 29
             assert (await admin.ask(here, granting(prefix), 3)).results[0].error_code == 0
-            await alice.until(
+            await alice.wait_for_response(
                 nodes[0],
                 MetadataRequest(
                     topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
@@ -183,9 +185,9 @@ async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_
                 lambda answer: answer.topics[0].error_code == 3,
             )
             assert await alice.create(there, topic) == 0
-            await alice.until_writes_get(nodes, topic, 0)
+            await alice.wait_for_produce_result(nodes, topic, 0)
             (removed,) = (await admin.ask(there, revoking(topic), 3)).filter_results
             assert [each.resource_name for each in removed.matching_acls] == [prefix]
-            await alice.until_writes_get(nodes, topic, 29)
+            await alice.wait_for_produce_result(nodes, topic, 29)
     finally:
         cluster.kill()

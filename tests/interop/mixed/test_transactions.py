@@ -49,6 +49,7 @@ def topic(cluster: RunningCluster) -> str:
     for name in INTERNAL:
         cluster.wait_in_sync(name)
         cluster.elect_preferred(name, len(REPLICAS))
+        cluster.wait_for_preferred_leaders(name)
     name = uuid4().hex
     cluster.create_topic(name, assignment=REPLICAS)
     return name
@@ -124,5 +125,8 @@ def test_transactions_end_on_both_kinds_and_outlive_their_coordinator(
         producer.do(*transaction("inherited", 4))
         cluster[coordinator].kill()
         producer.do("commit")
-        assert cluster.coordinator(name, of_transaction=True) is cluster[other]
+        cluster.until(
+            "the new coordinator",
+            lambda: cluster.coordinator(name, of_transaction=True) is cluster[other],
+        )
         assert_committed([b"first", b"second", b"inherited"], 4)

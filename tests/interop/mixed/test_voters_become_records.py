@@ -24,7 +24,7 @@ def test_configured_voters_become_records_and_change(kinds: list[Software], tmp_
         upgrade = ("upgrade", "--feature", "kraft.version=1")
         # Kafka's voters tell the leader of themselves two seconds after they have come.
         cluster.until("records", lambda: run(cluster, "kafka-features", *upgrade))
-        assert set(directories(cluster)) == {1, 2, 3}
+        cluster.until("the directory ids", lambda: set(directories(cluster)) == {1, 2, 3})
         leader = cluster.controller()
         leader.kill()
         assert cluster.controller() is not leader

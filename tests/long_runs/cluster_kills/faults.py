@@ -7,10 +7,10 @@ from typing import NamedTuple
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.namespaces import Network
+from harness.waiting import wait_until
 
 PAUSE_S = 15.0
 CUT_S = 12.0  # Longer than the session, so that the majority goes on without the victim.
-_PATIENCE_S = 120.0
 # What was acknowledged before the fault has been told by then.
 _ON_THE_WAY_S = 0.3
 
@@ -35,10 +35,12 @@ def until_progress(scene: Scene) -> None:
     """Until every writer has had acknowledgements for something sent from now on."""
     time.sleep(_ON_THE_WAY_S)
     before = scene.progress()
-    deadline = time.monotonic() + _PATIENCE_S
-    while not all(now > then for now, then in zip(scene.progress(), before, strict=True)):
-        assert time.monotonic() < deadline, f"no acknowledgement for {_PATIENCE_S} s: {before}"
-        time.sleep(0.01)
+    wait_until(
+        scene.progress,
+        lambda counts: all(now > then for now, then in zip(counts, before, strict=True)),
+        what=f"more acknowledgements than {before}",
+        timeout_s=120,
+    )
 
 
 def leader(scene: Scene) -> Node:

@@ -42,7 +42,7 @@ class Load:
         return str(verdict)
 
     def _end(self, partition: int) -> int:
-        with self._cluster.leader(TOPIC, partition).peer() as peer:
+        with self._cluster.leader(TOPIC, partition).peer(60) as peer:
             return peer.end_offset(TOPIC, partition)
 
 

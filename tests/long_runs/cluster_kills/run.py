@@ -8,6 +8,7 @@ from typing import NamedTuple
 import confluent_kafka
 from harness.cluster import RunningCluster
 from harness.namespaces import Network
+from harness.waiting import wait_until
 
 from long_runs.cluster_kills.faults import Fault, Scene
 from long_runs.cluster_kills.verdict import Ledger, Row, Verdict
@@ -49,12 +50,12 @@ def run(
         for writer in writers:
             stack.callback(writer.kill)
         scene = Scene(cluster, TOPIC, network, lambda: [writer.acked for writer in writers])
-        _until(lambda: min(scene.progress()) > 0, "the first acknowledgements")
+        wait_until(scene.progress, all, what="the first acknowledgements")
         for number, fault in enumerate(faults, 1):
             began = time.monotonic()
             fault.strike(scene)
-            cluster.wait_in_sync(TOPIC)
             cluster.wait_unfenced()
+            cluster.wait_in_sync(TOPIC)
             for writer in writers:
                 writer.assert_well()
             gaps = {writer.name: writer.longest_gap_ms() for writer in writers}
@@ -63,18 +64,11 @@ def run(
             said = ", ".join(f"{who} waited {gap} ms" for who, gap in gaps.items())
             say(f"{number:>3} {fault.name}: {said}; in sync after {struck[-1].took_s:.1f} s; ")
             say(f"    {acked} acknowledged")
-        _until(lambda: sum(scene.progress()) >= records, f"{records} records", 3600)
+        wait_until(lambda: sum(scene.progress()) >= records, what="all records", timeout_s=3600)
         acknowledged: dict[Row, int] = {}
         for writer in writers:
             acknowledged |= writer.stop()
     return read_all(cluster.bootstrap).judge(acknowledged), struck
-
-
-def _until(true: Callable[[], bool], what: str, patience_s: float = 60) -> None:
-    deadline = time.monotonic() + patience_s
-    while not true():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.02)
 
 
 def read_all(bootstrap: str) -> Ledger:

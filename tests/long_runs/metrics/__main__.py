@@ -6,7 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import Software, free_port
+from harness.broker import Listener, Software, free_port
 from harness.cluster import RunningCluster
 
 from long_runs.metrics import story
@@ -19,9 +19,6 @@ _LOGIN = (
 )
 _SECURED = {
     "inter.broker.listener.name": "INTERNAL",
-    "listener.security.protocol.map": (
-        "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,INTERNAL:SASL_PLAINTEXT"
-    ),
     "sasl.enabled.mechanisms": "PLAIN",
     "sasl.mechanism.inter.broker.protocol": "PLAIN",
     "listener.name.internal.plain.sasl.jaas.config": _LOGIN,
@@ -38,12 +35,8 @@ def main() -> None:
         targets = []
         for node in cluster.nodes:
             port = free_port()
-            advertised = f"PLAINTEXT://{node.bootstrap},INTERNAL://{node.host}:{free_port()}"
-            own = {
-                "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
-                "advertised.listeners": advertised,
-                "minikafka.metrics.port": str(port),
-            }
+            own = node.listener_settings(Listener("INTERNAL", free_port(), "SASL_PLAINTEXT"))
+            own["minikafka.metrics.port"] = str(port)
             node.configure(cluster.node_settings | _SECURED | own)
             targets.append(f"{node.host}:{port}")
         with (

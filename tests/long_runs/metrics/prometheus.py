@@ -10,7 +10,8 @@ from typing import Any
 from urllib.parse import urlencode
 
 from harness.broker import free_port
-from harness.metrics import get, until
+from harness.metrics import get
+from harness.waiting import wait_until
 
 
 class Prometheus:
@@ -31,10 +32,12 @@ class Prometheus:
 
     def expect(self, expression: str, *values: float, timeout_s: float = 60) -> None:
         """Wait until the query gives exactly these values."""
-        try:
-            until(lambda: sorted(self.values(expression)) == sorted(values), timeout_s)
-        except AssertionError:
-            raise AssertionError(f"{expression}: {self.query(expression)}, not {values}") from None
+        wait_until(
+            lambda: sorted(self.values(expression)),
+            lambda found: found == sorted(values),
+            what=f"{expression} to be {values}",
+            timeout_s=timeout_s,
+        )
         sys.stderr.write(f"ok  {expression} = {list(values)}\n")
 
 
@@ -54,7 +57,7 @@ def scraping(directory: Path, targets: Iterable[str]) -> Iterator[Prometheus]:
     ]
     with subprocess.Popen(["prometheus", *flags]) as process:
         try:
-            until(lambda: get(address, "/-/ready")[0] == 200)
+            wait_until(lambda: get(address, "/-/ready")[0] == 200, tolerate=ConnectionError)
             yield Prometheus(address, directory)
         finally:
             process.kill()

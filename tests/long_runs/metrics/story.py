@@ -9,7 +9,7 @@ from threading import Event, Thread
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.cluster import RunningCluster
-from harness.metrics import until
+from harness.waiting import wait_until
 
 from long_runs.metrics.prometheus import Prometheus
 
@@ -66,7 +66,7 @@ def counts_are_exact(cluster: RunningCluster, prometheus: Prometheus) -> None:
         read.extend(consumer.consume(RECORDS, 0.1))
         return len(read) == RECORDS
 
-    until(has_read_all)
+    wait_until(has_read_all)
     offsets = [TopicPartition("orders", index, COMMITTED) for index in range(PARTITIONS)]
     consumer.commit(offsets=offsets, asynchronous=False)
     consumer.close()
@@ -93,7 +93,7 @@ def the_dashboard_has_data(prometheus: Prometheus) -> None:
     queries = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
     for query in queries:
         filled = query.replace("$cluster", "minikafka").replace("$topic", ".+")
-        until(partial(prometheus.query, filled.replace("$__rate_interval", "1m")), 30)
+        wait_until(partial(prometheus.query, filled.replace("$__rate_interval", "1m")), what=query)
     sys.stderr.write(f"ok  all {len(queries)} queries of the dashboard have data\n")
 
 
@@ -112,6 +112,6 @@ def the_controller_dies_and_returns(cluster: RunningCluster, prometheus: Prometh
     prometheus.expect(under, *[0] * PARTITIONS)
     prometheus.expect(_ACTIVE, 1)
     prometheus.expect(_FIRING)
-    with cluster.controller().peer() as peer:
+    with cluster.controller().peer(60) as peer:
         peer.delete_topic("orders")
     prometheus.expect('count({topic="orders"})')

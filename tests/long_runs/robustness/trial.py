@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from harness.broker import BrokerDied, RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
+from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.robustness import process
 from long_runs.robustness.storm import BadAnswerError, Storm
@@ -15,7 +16,6 @@ STEPS = 10
 WARM_AFTER = 0.2
 RSS_GROWTH_KIB = 6 << 10
 DESCRIPTOR_GROWTH = 8
-PATIENCE_S = 20.0
 
 
 class Trial:
@@ -84,8 +84,12 @@ class Trial:
             growth = self.rss_kib[-1] - self.rss_kib[warm]
             if growth > RSS_GROWTH_KIB:
                 yield f"resident memory grew by {growth} KiB: {self.rss_kib}"
-            if self.descriptors[-1] > self.descriptors[warm] + DESCRIPTOR_GROWTH:
-                yield f"descriptors: {self.descriptors}"
+            limit = self.descriptors[warm] + DESCRIPTOR_GROWTH
+            try:
+                # The broker closes the files of deleted topics after it has responded.
+                wait_until(lambda: process.descriptor_count(self.broker.pid) <= limit)
+            except WaitTimedOut:
+                yield f"the number of open descriptors grew: {self.descriptors}"
 
     def _log_lines(self) -> int:
         return self.broker.output_file.read_bytes().count(b"\n")
@@ -106,7 +110,6 @@ class Trial:
 
 def serve_normally(broker: RunningBroker) -> None:
     """A fresh topic is written and read. AssertionError when that is not possible."""
-    deadline = time.perf_counter() + PATIENCE_S
     with Peer(broker.host, broker.port) as peer:
         name = f"normal-{time.monotonic_ns()}"
         topic = Topic.create(peer, name, 1, {"max.message.bytes": "1000000"})
@@ -116,4 +119,3 @@ def serve_normally(broker: RunningBroker) -> None:
             assert answer.error_code == 0, answer
         read = [record.value for record in records_of(topic.fetch(0).records)]
         assert read == values
-        assert time.perf_counter() < deadline

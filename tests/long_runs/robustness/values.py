@@ -32,7 +32,7 @@ CONFIG_KEYS = (
 )
 CONFIG_VALUES = ("", "-1", "0", "1", "1000", "compact", "delete", "gzip", "LogAppendTime", "x")
 # Nothing may keep a connection waiting for long: the storm waits for every answer.
-PATIENCE_MS = (0, 1, 5, -1)
+TIMEOUTS_MS = (0, 1, 5, -1)
 SMALL = {
     "num_partitions": (-1, 0, 1, 3),
     "count": (-1, 0, 1, 4, 5),
@@ -98,7 +98,7 @@ class Imagination:
     def _integer(self, field: Field) -> int:
         source, name = self.source, field.name
         if name.endswith(("wait_ms", "timeout_ms")):
-            return source.choice(PATIENCE_MS)
+            return source.choice(TIMEOUTS_MS)
         if name in SMALL:
             return source.choice(SMALL[name])
         if name in ("acks", "isolation_level"):

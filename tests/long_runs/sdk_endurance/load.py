@@ -14,6 +14,8 @@ from collections.abc import Callable, Coroutine, Iterator
 from itertools import count
 from typing import Any
 
+from harness.waiting import eventually
+
 from minikafka_client import (
     Admin,
     Consumer,
@@ -111,24 +113,29 @@ class Load:
             if task.done():
                 task.result()
 
-    async def _until(self, condition: Callable[[], bool]) -> None:
-        async with asyncio.timeout(120):
-            while not condition():
-                self.check()
-                await asyncio.sleep(0.1)
+    async def _wait_for(self, condition: Callable[[], bool]) -> None:
+        """Call `eventually`, but fail as soon as a client has failed."""
+
+        def probe() -> bool:
+            self.check()
+            return condition()
+
+        await eventually(probe, timeout_s=120, interval_s=0.1)
 
     async def progress(self) -> None:
         """Wait until every group has read a further record of every key."""
         marks = [(each, each.written.copy()) for each in self.ledgers.values()]
-        await self._until(
+        await self._wait_for(
             lambda: all(len(each.seen - mark) == self._width * _KEYS for each, mark in marks)
         )
 
     async def settle(self) -> None:
         """Stop writing, and wait until everything is read. All clients stay connected."""
         self._writing.clear()
-        await self._until(lambda: not self._busy_writers)
-        await self._until(lambda: all(each.seen >= each.written for each in self.ledgers.values()))
+        await self._wait_for(lambda: not self._busy_writers)
+        await self._wait_for(
+            lambda: all(each.seen >= each.written for each in self.ledgers.values())
+        )
 
     def service(self) -> Service:
         """A member of the group `services`."""

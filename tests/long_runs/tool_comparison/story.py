@@ -120,9 +120,9 @@ class Story:
             lines = plain(tool, printed, self._cluster, own_words=bool(own_words))
             shown = " ".join(command.split())
             self.answers.append(Answer(shown, tool, [*lines, f"exit code {status}"]))
-            self._until_known()
+            self._wait_for_metadata_to_propagate()
 
-    def _until_known(self) -> None:
+    def _wait_for_metadata_to_propagate(self) -> None:
         """Until every node knows what the last command has changed: it knows what came later."""
         number = str(_LEAST + len(self.answers))
         config = AlterableConfig(name=_KEY, config_operation=0, value=number)
