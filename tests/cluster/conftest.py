@@ -1,4 +1,4 @@
-"""A broker in a process of its own for the Python clients; nothing here needs a foreign tool."""
+"""Fixtures for tests against broker processes. These tests need only Python packages."""
 
 import uuid
 from collections.abc import Callable, Iterator
@@ -22,8 +22,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
-    """For tests that leave it running and keep to topics of their own."""
-    # Tests write old timestamps, which the first run of retention would delete under them.
+    """A broker for tests that leave it running and use only their own topics."""
+    # Tests write old timestamps, and retention must not delete those records meanwhile.
     settings = {"log.initial.task.delay.ms": "3600000"}
     settings["group.share.min.record.lock.duration.ms"] = "1000"
     settings["share.coordinator.state.topic.num.partitions"] = "1"
@@ -34,7 +34,7 @@ def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningB
 
 @pytest.fixture
 def own_broker(tmp_path: Path) -> Iterator[RunningBroker]:
-    """For tests that kill it, stop it or look into its files."""
+    """A new broker for a test that kills it, stops it or inspects its files."""
     with RunningBroker(tmp_path) as running:
         yield running
 

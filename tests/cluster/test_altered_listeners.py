@@ -1,4 +1,4 @@
-"""A listener that was added to a running broker is there after its restart, too."""
+"""A listener that was added to a running broker still exists after a restart."""
 
 from harness.broker import Listener, RunningBroker, free_port
 

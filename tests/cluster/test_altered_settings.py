@@ -1,4 +1,4 @@
-"""What was altered on a running broker holds, is described, and does so after a restart, too.
+"""Dynamic broker configs take effect, are described, and survive a restart.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
@@ -30,7 +30,7 @@ ALTERED = {"max.connections.per.ip": "3", "message.max.bytes": "500"}
 
 
 def alter(peer: Peer, configs: dict[str, str]) -> None:
-    """For all brokers."""
+    """Set cluster-wide broker configs."""
     changes = [AlterableConfig(name=k, config_operation=SET, value=v) for k, v in configs.items()]
     resource = AlterConfigsResource(resource_type=BROKER, resource_name="", configs=changes)
     request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
@@ -47,7 +47,7 @@ def described(peer: Peer, node_id: int) -> dict[str, str | None]:
 
 
 def is_let_in(broker: RunningBroker) -> bool:
-    """Whether one more connection is answered."""
+    """Return whether the broker serves one more connection."""
     try:
         with Peer(broker.host, broker.port) as one_more:
             described(one_more, broker.node_id)

@@ -1,4 +1,4 @@
-"""Nodes die under load and no record is lost; and the judge of that finds what is planted."""
+"""No record is lost when nodes are killed under load, and the checker finds planted errors."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -13,7 +13,7 @@ COUNT = 1000
 
 
 def test_every_record_outlives_every_kill(tmp_path: Path) -> None:
-    """The short version of `make cluster-kills`."""
+    """This is the short version of `make cluster-kills`."""
     said: list[str] = []
     with RunningCluster(tmp_path, first_id=1) as cluster:
         verdict, struck = run(cluster, KILLS, rate=300, records=3000, say=said.append)
@@ -22,7 +22,7 @@ def test_every_record_outlives_every_kill(tmp_path: Path) -> None:
 
 
 def verdict(change: Callable[[list[int]], None]) -> Verdict:
-    """On two rows of which one was changed after it was written."""
+    """Check the records of two writers, after applying `change` to the second writer's records."""
     whole, changed = list(range(COUNT)), list(range(COUNT))
     change(changed)
     ledger = Ledger()

@@ -1,4 +1,4 @@
-"""Three nodes change who of them votes while they run (KIP-853)."""
+"""The voter set of a running three-node cluster can be changed (KIP-853)."""
 
 from __future__ import annotations
 
@@ -37,13 +37,14 @@ def directory_ids(cluster: RunningCluster) -> dict[int, UUID] | None:
 
 
 def first_offset(node: Node) -> int:
-    """Where the metadata log of this node begins."""
+    """Return the base offset of the node's oldest metadata log segment."""
     segments = node.log_dir.glob("__cluster_metadata-0/*.log")
     return min((int(path.stem) for path in segments), default=-1)
 
 
 def test_who_is_behind_catches_up_by_a_snapshot(tmp_path: Path) -> None:
-    # The log is cut as soon as a snapshot has what is in it, and snapshots come in many pieces.
+    # These settings delete the log as soon as a snapshot covers it, and send snapshots in many
+    # chunks.
     settings = {
         "metadata.log.max.snapshot.interval.ms": "300",
         "metadata.log.segment.ms": "1",
@@ -77,7 +78,8 @@ def test_configured_voters_become_records(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1) as cluster:
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=1, upgrade_type=1)
         request = UpdateFeaturesRequest(feature_updates=[update])
-        # The leader must have heard from all voters; Kafka's say it two seconds after they came.
+        # The leader must first hear from all voters. Apache Kafka's voters report two seconds after
+        # they start.
         cluster.until("records", lambda: cluster.ask(request, 1).error_code == ErrorCode.NONE)
         leaver = cluster.others(cluster.controller())[0]
         directories = cluster.until("the voters' directory ids", lambda: directory_ids(cluster))

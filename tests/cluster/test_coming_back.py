@@ -1,4 +1,4 @@
-"""What a node finds when it comes back: a new disk, or other metadata."""
+"""Tests a node that rejoins with an empty disk, or after the metadata has changed."""
 
 import shutil
 from pathlib import Path
@@ -33,8 +33,8 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
         cluster.wait_for_leaders_to_serve("events")
         with wiped.peer(30) as peer:
             assert Topic(peer, "events").produce(batch_of(b"y")).base_offset == 1
-            # What only it had is lost. With Apache Kafka the partition begins anew without a word,
-            # here when somebody asks for it.
+            # The records that only this node had are lost. Apache Kafka silently restarts the
+            # partition empty, whereas minikafka waits for an unclean election.
             places = TopicPartitions(topic="alone", partitions=[0])
             request = ElectLeadersRequest(
                 election_type=1, topic_partitions=[places], timeout_ms=10_000
@@ -46,7 +46,7 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
 
 
 def test_a_topic_deleted_meanwhile_is_set_aside(tmp_path: Path) -> None:
-    """A node reads its replicas by the metadata of now, not of the time when it ended."""
+    """A restarted node checks its replicas against the current metadata, not its old copy."""
     with RunningCluster(tmp_path, first_id=1) as cluster:
         cluster.create_topic("events", assignment=[[3, 2]])
         late = cluster[3]

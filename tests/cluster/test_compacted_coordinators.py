@@ -1,6 +1,6 @@
-"""Both coordinators load from logs that the real cleaner has compacted.
+"""The group and transaction coordinators load their state from compacted logs.
 
-One transaction is open at that time, and a group is half-way from one protocol to the other.
+At that time, one transaction is open and one group is migrating between the two protocols.
 """
 
 from contextlib import closing
@@ -35,7 +35,7 @@ SETTINGS = {
 
 
 def described(cluster: RunningCluster) -> tuple[Any, Any] | None:
-    """The group and the transaction; None while a coordinator loads or the group rebalances."""
+    """Describe the group and the transaction. Return None during a load or a rebalance."""
     (group,) = cluster.ask(ConsumerGroupDescribeRequest(group_ids=["g"]), 1).groups
     request = DescribeTransactionsRequest(transactional_ids=["writer"])
     (transaction,) = cluster.ask(request, 0).transaction_states
@@ -45,7 +45,7 @@ def described(cluster: RunningCluster) -> tuple[Any, Any] | None:
 
 
 def is_compacted(cluster: RunningCluster, name: str) -> bool:
-    """Whether the first record, which later ones have replaced, is gone."""
+    """Return whether the cleaner has removed the topic's first record."""
     with cluster[0].peer() as peer:
         return all(each.offset > 0 for each in records_of(Topic(peer, name).fetch(0).records))
 

@@ -1,4 +1,4 @@
-"""A consumer group of KIP-848 outlives its coordinator: its members go on with what they have."""
+"""The members of a KIP-848 consumer group keep their partitions when the coordinator fails."""
 
 from contextlib import ExitStack
 from pathlib import Path

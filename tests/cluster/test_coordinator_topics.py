@@ -1,4 +1,4 @@
-"""What maps a group to its partition is the same on all nodes and after every restart."""
+"""All nodes map a group to the same `__consumer_offsets` partition, also after restarts."""
 
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, closing
@@ -47,7 +47,7 @@ def committed(cluster: RunningCluster) -> Sequence[int]:
 
 
 def test_offsets_are_found_while_three_nodes_restart_one_by_one(tmp_path: Path) -> None:
-    """Apache Kafka takes the request, and loses the offsets with the restarts."""
+    """Apache Kafka lets the offsets topic grow, and then loses the offsets in the restarts."""
     with RunningCluster(tmp_path, settings={"offsets.topic.num.partitions": "4"}) as cluster:
         cluster.create_topic("orders")
         for number, group in enumerate(GROUPS):

@@ -1,4 +1,4 @@
-"""DeleteRecords in a cluster: what it answers for, every live replica has given up."""
+"""DeleteRecords responds only after every live replica has deleted the records."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -49,6 +49,6 @@ def test_a_replica_that_says_nothing_is_waited_for(cluster: RunningCluster) -> N
         assert delete(cluster, 5, 1500) == (ErrorCode.REQUEST_TIMED_OUT, 3)
     finally:
         cluster[3].resume()
-    # The leader has deleted them all the same.
+    # The leader has deleted the records despite the timeout.
     assert delete(cluster, 4, 30_000) == (0, 5)
     assert delete(cluster, -1, 30_000) == (0, 10)

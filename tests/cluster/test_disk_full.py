@@ -1,7 +1,7 @@
-"""A disk that is full and is not any more, under a running broker, on a real small file system.
+"""Tests a running broker whose disk fills up and is freed again, on a small real file system.
 
-Kafka takes the directory offline then. Here what needs room is refused with KAFKA_STORAGE_ERROR
-until there is room again, and nothing else happens.
+Apache Kafka takes a full directory offline. minikafka only rejects writes with KAFKA_STORAGE_ERROR
+until there is free space again.
 """
 
 import time
@@ -36,7 +36,7 @@ def disk(tmp_path: Path) -> Iterator[SmallDisk]:
 
 @pytest.fixture
 def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
-    """Data on the small disk, the metadata log elsewhere."""
+    """A broker with its data on the small disk and its metadata log elsewhere."""
     settings = {
         "log.dirs": str(disk.path / "data"),
         "metadata.log.dir": str(tmp_path / "metadata"),
@@ -49,7 +49,7 @@ def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
 
 
 def produce_until_full(topic: Topic, batch: bytes) -> int:
-    """How many batches were taken."""
+    """Produce until the disk is full, and return the number of accepted batches."""
     for count in range(1000):
         answer = topic.produce(batch)
         if answer.error_code:
@@ -84,7 +84,7 @@ def test_produce_is_refused_while_there_is_no_room(
     expected = [record.value for record in records_of(batch)] * taken
     for version in (7, 12):
         assert topic.produce(batch, version).error_code == STORAGE_ERROR
-    # Reading goes on, and the checkpoints that cannot be written in the meantime do no harm.
+    # Reads continue, and the checkpoints that fail meanwhile do no harm.
     for _ in range(5):
         assert values_of(topic, taken) == expected
         time.sleep(0.1)

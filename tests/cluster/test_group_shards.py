@@ -1,4 +1,4 @@
-"""Groups spread over all partitions of `__consumer_offsets`, from the very first request on."""
+"""Groups can use every partition of `__consumer_offsets`, from the first request on."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ GROUPS = 60
 
 
 def test_every_group_has_a_coordinator_at_once(tmp_path: Path) -> None:
-    """The first request makes the topic, whose fifty logs are not all made in one turn."""
+    """The first request creates the topic, and its 50 logs take several event loop iterations."""
     settings = {"offsets.topic.num.partitions": "50"}
     with RunningBroker(tmp_path / "broker", settings) as broker:
         with broker.connect() as wire:

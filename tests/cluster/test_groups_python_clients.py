@@ -1,4 +1,4 @@
-"""Each Python client, members over twelve partitions: join, leave, death, static return."""
+"""Tests consumer groups with each Python client: joining, leaving, dying and static members."""
 
 import subprocess
 import sys
@@ -30,10 +30,9 @@ each_library = pytest.mark.parametrize("library", PYTHON_LIBRARIES)
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
-    # Members that start together begin together, and know the topic before the leader assigns. Else
-    # the leader joins again once it does, and kafka-python's join_group_async can forget that join:
-    # when poll(timeout) ends between JoinGroup and SyncGroup, and assigning has meanwhile removed
-    # the only reason to rejoin, nobody asks for the finished join any more. With Kafka as well.
+    # The initial rebalance delay lets members learn about the topic before the leader assigns it.
+    # Otherwise the leader rejoins when it learns, and kafka-python can lose that join if a poll
+    # times out between JoinGroup and SyncGroup. This also happens against Apache Kafka.
     settings = {
         "group.initial.rebalance.delay.ms": "500",
         "group.consumer.min.session.timeout.ms": str(SHORT_SESSION_MS),
@@ -47,7 +46,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
 
 
 class Members:
-    """Starts members of one group and ends whatever is left of them."""
+    """Starts members of one group, and kills the remaining ones on `close`."""
 
     def __init__(self, broker: RunningBroker, library: str, group: str) -> None:
         self.broker = broker
@@ -112,7 +111,8 @@ def test_members_share_what_those_that_left_or_died_had(members: Members) -> Non
 
 @each_library
 def test_a_static_member_returns_without_a_rebalance(members: Members) -> None:
-    # The first one leads. A returning leader may ask for a rebalance when its metadata arrive.
+    # The first member is the leader. A restarted leader may trigger a rebalance when its metadata
+    # arrives.
     stays = members.start("one")
     wait_for_balanced_assignment([stays], PARTITIONS)
     restarts = members.start("two")
@@ -133,7 +133,7 @@ def configure_group(broker: RunningBroker, group: str, setting: str) -> None:
 
 @pytest.mark.parametrize("library", [CONSUMER_PROTOCOL])
 def test_a_static_member_is_away_for_a_moment(members: Members) -> None:
-    """By the consumer protocol it says so, and nobody else may have its name while it lives."""
+    """With KIP-848, a static member must leave before a new process can use its instance id."""
     configure_group(members.broker, members.group, "consumer.session.timeout.ms=45000")
     stays, restarts = members.start("one"), members.start("two")
     wait_for_balanced_assignment([stays, restarts], PARTITIONS)

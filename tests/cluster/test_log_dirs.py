@@ -1,7 +1,7 @@
-"""Several log directories: where partitions go, and what one that fails takes with it.
+"""Tests a broker with several log directories: replica placement and directory failures.
 
-A directory in the place of a checkpoint's temporary file is an I/O error that needs neither root
-nor a mock, and the same one for Apache Kafka.
+A test causes an I/O error by creating a directory with the name of a checkpoint's temporary file.
+That needs neither root nor a mock, and also works for Apache Kafka.
 """
 
 import os
@@ -36,7 +36,7 @@ NAMES = ("one", "two", "three")
 
 @pytest.fixture
 def broker(tmp_path: Path) -> Iterator[RunningBroker]:
-    """The metadata log is in `one`."""
+    """A broker with three log directories. The metadata log is in `one`."""
     settings = {
         "log.dirs": ",".join(str(tmp_path / name) for name in NAMES),
         "replica.high.watermark.checkpoint.interval.ms": "200",
@@ -120,7 +120,7 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
         "two": STORAGE_ERROR,
         "three": NONE,
     }
-    # What is made from now on goes where it can.
+    # New partitions go to the remaining directories.
     later = Topic.create(peer, "later", 4)
     assert [len(partitions_in(broker, name, later)) for name in NAMES] == [2, 0, 2]
 
@@ -191,7 +191,7 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
 
 
 def described_in(peer: Peer, topic: Topic) -> list[tuple[str, bool]]:
-    """(directory, whether it is a future replica) of its first partition."""
+    """Return the directory and the future flag of each replica of the topic's first partition."""
     return replicas_in(peer.call(DescribeLogDirsRequest(topics=None), 4), topic)
 
 

@@ -1,4 +1,4 @@
-"""The values at /metrics, on three nodes whose contents are known to the byte."""
+"""Checks the exact values at /metrics on a three-node cluster with known contents."""
 
 import time
 
@@ -191,7 +191,7 @@ def test_a_broker_that_hangs_leaves_only_its_part_of_the_lag_unknown(cluster):
 def test_a_dead_broker_shows_as_offline_and_under_replicated_partitions(cluster):
     cluster.create_topic("single", 3, replication_factor=1)
     cluster.create_topic("triple", 3)
-    dead = 1  # the one that tells of topics
+    dead = 1  # This broker exports the topic metrics.
     with cluster.faults.kill(dead):
         wanted = {
             (f"{CONTROLLER}offlinepartitionscount", ""): 1,

@@ -1,4 +1,7 @@
-"""One node, set up, backed up and restored by docs/operating.md; `make operating` has more."""
+"""Sets up, backs up and restores one node with the commands of docs/operating.md.
+
+`make operating` runs the page's other commands.
+"""
 
 import pytest
 from harness.machines import assert_orders, block, machines, write_orders

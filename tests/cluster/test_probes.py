@@ -1,4 +1,4 @@
-"""/livez, /readyz and systemd's notifications, from the start of a process to its end."""
+"""Tests /livez, /readyz and the notifications to systemd, from startup to shutdown."""
 
 import os
 import socket
@@ -17,7 +17,7 @@ ROLE = "kafka_server_raftmetrics_current_state"
 
 @pytest.fixture(params=["path", "abstract"])
 def systemd(request, tmp_path_factory, monkeypatch):
-    """The socket that processes started from now on notify."""
+    """A socket that receives the systemd notifications of processes that the test starts."""
     name = f"{tmp_path_factory.mktemp('n')}/s"
     if request.param == "abstract" and sys.platform != "linux":
         pytest.skip("only Linux has abstract sockets")
@@ -66,7 +66,7 @@ def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, 
     address = f"127.0.0.1:{(port := free_port())}"
     broker = RunningBroker(tmp_path, {"minikafka.metrics.port": str(port)})
     broker.log_dir.mkdir()
-    os.mkfifo(broker.log_dir / "meta.properties")  # reading it holds the event loop for ever
+    os.mkfifo(broker.log_dir / "meta.properties")  # Reading a FIFO blocks the event loop forever.
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(name := str(tmp_path.parent / f"s{port}"))
         systemd.settimeout(60)
@@ -113,7 +113,7 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         combined.pause()
         controller.pause()
         assert get(at[broker], "/readyz")[0] == 200
-        broker.process.terminate()  # nobody answers its wish to hand over
+        broker.process.terminate()  # No controller responds to its controlled shutdown.
         wait_for_readiness(at[broker], 503, "stopping: hands its partitions over\n")
     finally:
         cluster.kill()

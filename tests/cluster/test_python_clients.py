@@ -1,4 +1,4 @@
-"""What each Python client produces, each of them reads back: codecs, nulls, headers, keys."""
+"""Each Python client reads what the others produce: codecs, nulls, headers and keys."""
 
 import asyncio
 from typing import Any
@@ -76,7 +76,8 @@ def test_the_same_key_stays_in_one_partition_in_order(shared_broker: RunningBrok
     for reader in PYTHON_CLIENTS:
         grouped = by_partition(reader.read(shared_broker.bootstrap, topic, 6))
         assert sum(map(len, grouped.values())) == len(sent) * len(PYTHON_CLIENTS)
-        # Of one producer and one key: murmur2 or CRC-32 decide where, never twice differently.
+        # A producer always sends a key to the same partition, whether it hashes with murmur2 or
+        # CRC-32.
         for partition in grouped.values():
             for key in {record.key for record in partition}:
                 values = [int(record.value or b"") for record in partition if record.key == key]

@@ -1,4 +1,4 @@
-"""What an earlier release has only stored acts now."""
+"""SCRAM users and quotas that an earlier release stored but ignored now take effect."""
 
 import shutil
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What was acknowledged is there after a clean stop and after kill -9, once and in order."""
+"""Acknowledged records survive a clean shutdown and a kill, without duplicates or reordering."""
 
 import threading
 
@@ -43,7 +43,7 @@ def test_everything_acknowledged_survives(own_broker: RunningBroker, ending: str
 
 
 def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker) -> None:
-    """The broker dies while records are in flight; the producer lives on and repeats them."""
+    """The broker is killed while records are in flight, and the producer retries them."""
     with own_broker.connect() as wire:
         wire.create_topic(TOPIC)
     failures: list[object] = []
@@ -68,7 +68,7 @@ def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker
     for n in range(total):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
     wait_until(lambda: producer.poll(0.01) and partly_acknowledged.is_set(), interval_s=0)
-    # However slow this process is: what has just been produced cannot all be acknowledged yet.
+    # These new records are certain to be in flight, however slow this process is.
     for n in range(total, total + more):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
     own_broker.kill()
@@ -95,9 +95,9 @@ def test_a_deleted_topic_stays_deleted(own_broker: RunningBroker) -> None:
 
 
 def test_no_client_sees_a_broker_that_is_still_starting(own_broker: RunningBroker) -> None:
-    """Whoever gets through to a restarted broker finds it listed, unfenced and leading.
+    """The first client of a restarted broker already finds it unfenced and leading its partitions.
 
-    A librdkafka client that sees a partition without a leader takes it for unknown.
+    This matters because librdkafka treats a partition without a leader as unknown.
     """
     with own_broker.connect() as wire:
         wire.create_topic(TOPIC, 2)

@@ -1,4 +1,4 @@
-"""Users, ACLs and quotas by the SDK's admin client and by the commands, logged in with SASL."""
+"""Manages users, ACLs and quotas with the SDK's admin client and the CLI, using SASL."""
 
 import json
 import subprocess
@@ -31,14 +31,14 @@ LOGIN = "org.apache.kafka.common.security"
 
 
 class Secured(NamedTuple):
-    """Who comes to `open` is a super user, as is the one of `properties`."""
+    """A secured broker. Clients of `open` and the user in `properties` are super users."""
 
     open: str
     sasl: str
     properties: Path
 
     def run(self, words: str, *, stdin: str = "", code: int = 0) -> Any:
-        """The JSON that a command prints, or its complaint."""
+        """Run a command, and return its JSON output, or its error message if `code` is not 0."""
         command = [sys.executable, "-m", "minikafka.cli.main", *words.split(), "--json"]
         command += ["-b", self.sasl, "--command-config", str(self.properties)]
         done = subprocess.run(

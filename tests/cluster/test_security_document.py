@@ -1,4 +1,4 @@
-"""The ten commands of docs/security.md, run by a shell as they stand, on other ports."""
+"""Runs the ten commands of docs/security.md in a shell, changing only the ports."""
 
 import os
 import re
@@ -21,7 +21,7 @@ minikafka topics list -F alice.properties -X sasl.password=guessed || echo "no g
 
 
 def free_stem() -> str:
-    """Digits that are a free port with 1, 2 or 3 behind them."""
+    """Return digits that form a free port when 1, 2 or 3 is appended."""
     while True:
         port = free_port()
         if port % 10 == 1 and reserve_port(port + 1) and reserve_port(port + 2):

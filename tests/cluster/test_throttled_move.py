@@ -1,4 +1,4 @@
-"""A replica that is moved between real brokers comes at the rate that an administrator has set."""
+"""A reassignment between broker processes respects the replication throttle."""
 
 import time
 from pathlib import Path
@@ -42,13 +42,13 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
             )
             cluster.ask(AlterPartitionReassignmentsRequest(topics=[move], timeout_ms=10_000), 0)
             cluster.wait_for_partitions("the move", ["moved"], lambda each: 3 in each.replica_nodes)
-            # Who is in sync already is not held back.
+            # Replicas that are in sync are not throttled.
             assert topic.produce(batch_of(b"beside")).error_code == 0
             assert cluster.partition("moved").isr_nodes == [1, 2]
             set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
             cluster.wait_in_sync("moved", count=3)
             took_s = time.monotonic() - began
-    # The last chunk may come at once.
+    # The last chunk may be sent without a delay.
     assert took_s > (CHUNKS - 1) * CHUNK / RATE * 0.9
 
 

@@ -1,4 +1,4 @@
-"""Nodes as processes that speak mutual TLS to clients, to each other and in the quorum."""
+"""Tests nodes that use mutual TLS for clients, between brokers and in the quorum."""
 
 import asyncio
 import ssl
@@ -22,7 +22,9 @@ LOCATION = "listener.name.ssl.ssl.keystore.location"
 
 
 def secure(cluster: RunningCluster, directory: Path) -> list[int]:
-    """Gives each node a listener SSL, which is the one between brokers; returns their ports."""
+    """Give each node an inter-broker listener named SSL, and return the ports of
+    those listeners.
+    """
     (directory / "trust.jks").write_bytes(jks("hush-trust", trusted=[ROOT]))
     ports = [free_port() for _ in cluster.nodes]
     for node, port in zip(cluster.nodes, ports, strict=True):

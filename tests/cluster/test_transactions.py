@@ -1,4 +1,4 @@
-"""Transactions by confluent-kafka (librdkafka), and what `minikafka transactions` says of them."""
+"""Tests transactions with confluent-kafka, and the `minikafka transactions` command."""
 
 import json
 from collections.abc import Iterator
@@ -43,7 +43,7 @@ def consumer(broker: RunningBroker, group: str, isolation: str = "read_committed
 
 
 def messages(reader: Consumer) -> Iterator[Any]:
-    """Up to the end of one partition."""
+    """Yield messages up to the end of a partition."""
     while True:
         message = reader.poll(TIMEOUT_S)
         assert message is not None, "nothing came in time"
@@ -102,7 +102,7 @@ def test_a_group_goes_on_where_its_last_transaction_ended(shared_broker: Running
         feed.produce(source, b"%d" % number)
     assert feed.flush(TIMEOUT_S) == 0
     for ends in ("commit", "abort", "commit", "commit"):
-        # Each is a process of its own that takes over from the one before.
+        # Each iteration acts as a new process that takes over from the previous one.
         writer = producer(shared_broker, "transformer")
         reader = consumer(shared_broker, "txn-transformers")
         reader.subscribe([source])
@@ -198,7 +198,7 @@ def test_a_cluster_keeps_its_levels_and_is_told_of_higher_ones(own_broker: Runni
     assert features["transaction.version"]["finalized"] == 2
 
 
-# --- the tool
+# --- the `transactions` command
 
 
 def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> None:

@@ -1,4 +1,4 @@
-"""A transaction over three brokers: followers know its state, and one of them goes on with it."""
+"""Followers track an open transaction, so a new leader can complete it."""
 
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,7 @@ def written(producer: Producer, value: str) -> None:
 
 
 def state(answer: Any) -> tuple[int, int, list[int]]:
-    """(high watermark, last stable offset, where aborted transactions begin)"""
+    """Return the high watermark, the last stable offset and the first aborted offsets."""
     aborted = [each.first_offset for each in answer.aborted_transactions]
     return answer.high_watermark, answer.last_stable_offset, aborted
 

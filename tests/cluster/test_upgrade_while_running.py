@@ -1,4 +1,4 @@
-"""`pip install -U` under running processes: they go on as what they were when they started."""
+"""Running processes keep using their original code after `pip install -U` has replaced it."""
 
 import importlib.util
 import os
@@ -33,7 +33,7 @@ def replace(installed: Path) -> None:
 
 @pytest.fixture
 def installed(tmp_path: Path) -> Path:
-    """A directory with all packages whose modules are imported late."""
+    """A copy of every package whose modules are imported lazily."""
     directory = tmp_path / "site-packages"
     for package in ("minikafka", "minikafka_client", *CODEC_MODULES):
         spec = importlib.util.find_spec(package.partition(".")[0])
@@ -57,7 +57,7 @@ def test_a_broker_answers_every_api(
 ) -> None:
     upgrade(installed)
     with Peer(broker.host, broker.port) as peer:
-        # To write this batch anew the broker needs the codecs' packages.
+        # The broker needs the codec packages to recompress this batch.
         topic = Topic.create(peer, "topic", configs={"compression.type": "zstd"})
         assert topic.produce(batch(Codec.LZ4)).error_code == ErrorCode.NONE
     ask_all(broker.host, broker.port, served_apis())
@@ -70,10 +70,10 @@ def ask_all(host: str, port: int, apis: Mapping[ApiKey, tuple[int, int]]) -> Non
     for key, (_, version) in apis.items():
         request = request_of(key, version)
         if isinstance(request, ProduceRequest):
-            request.acks = 1  # else there is no answer
+            request.acks = 1  # With acks=0 there would be no response.
         with Peer(host, port) as peer:
             if key in ACLS:
-                peer.send(request, version)  # what nobody can decide: the connection is closed
+                peer.send(request, version)  # The request is invalid, so the broker disconnects.
                 assert peer.is_closed()
             else:
                 assert ErrorCode.UNKNOWN_SERVER_ERROR not in error_codes(

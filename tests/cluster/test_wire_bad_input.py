@@ -1,6 +1,6 @@
-"""What peers may cost a running broker that are broken, hostile or just slow.
+"""Broken, malicious and slow clients cannot harm a broker or use much of its memory.
 
-The large form of the first test is `make robustness`.
+`make robustness` runs a larger version of the first test.
 """
 
 import contextlib
@@ -36,7 +36,7 @@ pytestmark = [
 
 @pytest.fixture
 def warm_broker(own_broker: RunningBroker) -> RunningBroker:
-    """A broker that has served before: what it imports for that is not counted."""
+    """A broker that has served some requests, so that lazy imports do not count as growth."""
     serve_normally(own_broker)
     with Peer(own_broker.host, own_broker.port) as peer:
         peer.call(MetadataRequest(topics=None), 12)
@@ -45,7 +45,7 @@ def warm_broker(own_broker: RunningBroker) -> RunningBroker:
 
 
 def rss(broker: RunningBroker) -> int:
-    """Resident bytes, when they have stopped changing."""
+    """Wait until the broker's resident memory is steady, and return it in bytes."""
     seen: list[int] = []
 
     def is_steady() -> bool:
@@ -124,7 +124,7 @@ def test_announcing_a_large_request_costs_nothing_near_it(warm_broker: RunningBr
             header = framed(ApiVersionsRequest(), 0)[4:]
             peer.socket.sendall(struct.pack(">i", 100 * MIB) + header)
         with Peer(warm_broker.host, warm_broker.port) as peer:
-            peer.api_versions()  # behind all of them
+            peer.api_versions()  # This is read after all the others.
         assert rss(warm_broker) - before < 4 * MIB
 
 
@@ -147,20 +147,20 @@ def test_a_consumer_that_does_not_drain_costs_little(tmp_path: Path, send_path: 
             for peer in slow:
                 assert peer.socket.recv(1, socket.MSG_PEEK)
             assert rss(broker) - before < count * 2 * MIB
-            # They get it all in the end.
+            # The slow consumers still get everything.
             for peer in slow:
                 (partition,) = peer.receive().responses[0].partitions
                 assert len(partition.records) == 40 * len(batch)
 
 
 def test_a_client_that_only_asks_costs_little(warm_broker: RunningBroker) -> None:
-    """Thousands of requests whose answers nobody reads: reading stops, nothing piles up."""
+    """The broker stops reading from a client that sends requests but never reads the responses."""
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
         questions = memoryview(framed(MetadataRequest(topics=None), 12) * 1_000_000)
         for _ in range(4):
             peer = stack.enter_context(Peer(warm_broker.host, warm_broker.port))
-            peer.socket.settimeout(0.3)  # without progress
+            peer.socket.settimeout(0.3)  # Stop when sending makes no progress.
             sent = 0
             with contextlib.suppress(TimeoutError):
                 while sent < len(questions):
@@ -173,7 +173,7 @@ def test_a_client_that_only_asks_costs_little(warm_broker: RunningBroker) -> Non
 
 @pytest.fixture
 def many_sockets() -> Iterator[int]:
-    """A thousand connections, if this process may have as many files."""
+    """Raise this process's open file limit for 1000 connections, or skip the test."""
     import resource
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -199,7 +199,7 @@ def test_a_thousand_idle_connections_cost_little(
 
 
 def test_nobody_is_harmed_by_others(shared_broker: RunningBroker) -> None:
-    """A good client among bad ones, all at once."""
+    """A well-behaved client is served while other connections send garbage."""
     with Peer(shared_broker.host, shared_broker.port) as good:
         topic = Topic.create(good, f"good-{uuid.uuid4()}")
         for number in range(200):
@@ -209,7 +209,7 @@ def test_nobody_is_harmed_by_others(shared_broker: RunningBroker) -> None:
 
 
 def test_a_thousand_clients_that_connect_together_are_all_queued(tmp_path: Path) -> None:
-    """While the broker accepts nothing, a SYN beyond its backlog would be dropped for good."""
+    """The listen backlog must hold all connections while the broker is not accepting any."""
     count = min(1000, int(Path("/proc/sys/net/core/somaxconn").read_text()))
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.ExitStack() as stack:

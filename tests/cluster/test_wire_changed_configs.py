@@ -1,4 +1,4 @@
-"""Configs of topics and of all brokers, changed while records come in: the next batch obeys.
+"""Changes to topic configs and cluster-wide broker configs apply to the next produced batch.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
@@ -39,7 +39,7 @@ NONE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD = 0, 10, 32, 87
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     settings = {
         "log.retention.check.interval.ms": "100",
-        "log.initial.task.delay.ms": "100",  # Kafka's own: retention begins after 30 s else
+        "log.initial.task.delay.ms": "100",  # Otherwise retention starts after 30 s.
     }
     with RunningBroker(tmp_path_factory.mktemp("configs"), settings) as running:
         yield running
@@ -51,7 +51,7 @@ def topic(peer: Peer, request: pytest.FixtureRequest) -> Topic:
 
 
 def alter(peer: Peer, kind: int, name: str, configs: dict[str, str | None]) -> None:
-    """Set each, or delete it where the value is None."""
+    """Set each config, or delete it if its value is None."""
     changes = [
         AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
         for key, value in configs.items()
@@ -63,12 +63,12 @@ def alter(peer: Peer, kind: int, name: str, configs: dict[str, str | None]) -> N
 
 
 def set_topic(topic: Topic, **configs: str | None) -> None:
-    """Keys with dots for underscores."""
+    """Alter topic configs, whose names are written with underscores for dots."""
     alter(topic.peer, TOPIC, topic.name, {k.replace("_", "."): v for k, v in configs.items()})
 
 
 def last_batch(topic: Topic, batch: bytes) -> Any:
-    """Produce; the header of what was stored."""
+    """Produce a batch, and return the header of the stored batch."""
     answer = topic.produce(batch)
     assert answer.error_code == NONE, answer
     (stored,) = batches_of(topic.fetch(answer.base_offset).records)
@@ -76,7 +76,7 @@ def last_batch(topic: Topic, batch: bytes) -> Any:
 
 
 def segments(broker: RunningBroker, topic: Topic) -> list[int]:
-    """Base offsets of the files of partition 0."""
+    """Return the base offsets of the segments of partition 0."""
     folder = Path(broker.log_dir, f"{topic.name}-0")
     return sorted(int(path.stem) for path in folder.glob("*.log"))
 
@@ -122,7 +122,7 @@ def test_compression(topic: Topic, key: str) -> None:
 
 
 def test_compression_levels(topic: Topic) -> None:
-    """A topic that is compressed harder takes less room."""
+    """A higher compression level makes the stored batch smaller."""
     words = b" ".join(b"%d" % (n * n * 7919 % 10_007) for n in range(20_000))
     set_topic(topic, compression_type="gzip", compression_gzip_level="1")
     batch = batch_of(words)
@@ -217,7 +217,7 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
         begun = segments(broker, topic)[-1]
         while topic.produce(batch).base_offset < begun + 2:
             pass
-        assert segments(broker, topic)[-1] == begun + 2  # two of them fit
+        assert segments(broker, topic)[-1] == begun + 2  # Two batches fit into a segment.
     finally:
         set_to(None)
 
@@ -247,7 +247,7 @@ def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
 
 
 def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
-    """A default of all brokers reaches the topics that are there, but for those that differ."""
+    """A cluster-wide default applies to existing topics, unless a topic overrides it."""
     other = Topic.create(topic.peer, "kept", 1, {"retention.ms": "-1"})
     old = batch_of(b"x", timestamp=NOW_MS - 2 * HOUR_MS)
     for each in (topic, other):

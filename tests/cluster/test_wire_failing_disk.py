@@ -1,7 +1,6 @@
-"""A disk that takes no more, under a running broker: what is answered, and what goes on.
+"""Tests a running broker whose log directories fail.
 
-A limit on the size of files, set from outside on the running process, makes writes fail (EFBIG)
-without root and without mocks.
+A file size limit on the running process makes writes fail with EFBIG, without root or mocks.
 """
 
 import resource
@@ -34,8 +33,8 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
 
 @pytest.fixture
 def spread(broker: RunningBroker, peer: Peer) -> tuple[Topic, int, int]:
-    """A topic, and two of its partitions that lie in different directories."""
-    while True:  # The controller draws the directories by lot.
+    """A topic, and two of its partitions that are in different directories."""
+    while True:  # Retry in case all partitions land in one directory.
         topic = Topic.create(peer, f"spread-{uuid.uuid4()}", 8)
         found = [
             [int(path.name.rsplit("-", 1)[1]) for path in parent.glob(f"{topic.name}-*")]
@@ -50,7 +49,7 @@ def limit_files(broker: RunningBroker, size: int) -> None:
 
 
 def fill(topic: Topic, partition: int) -> int:
-    """Produce until it fails; how many batches were taken."""
+    """Produce until a write fails, and return the number of accepted batches."""
     batch = batch_of_size(50_000)
     for count in range(20):
         answer = topic.produce(batch, partition=partition, acks=1)
@@ -68,7 +67,7 @@ def test_one_directory_fails_and_the_other_goes_on(
     topic.produce(batch_of(b"before"), partition=sound)
     limit_files(broker, LIMIT_BYTES)
     assert fill(topic, failing) == LIMIT_BYTES // 50_000
-    # Also for requests that do not take the short way, and for readers.
+    # Requests that bypass the fast path, and fetches, get the same error.
     for version, options in ((13, {"acks": -1}), (12, {"transactional_id": "t"})):
         answer = topic.produce(batch_of(b"x"), version, partition=failing, **options)
         assert answer.error_code == STORAGE_ERROR

@@ -1,4 +1,4 @@
-"""Fetch over a real socket, without sessions: what is cut where, what is an error, what waits.
+"""Tests Fetch without sessions on a real socket: size limits, errors and waiting.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
@@ -33,12 +33,12 @@ BATCH_BYTES = 3151
 UNKNOWN_TOPIC = 3
 UNKNOWN_ID = 100
 TICK_S = 0.001
-"""Waits end at a whole millisecond of the broker's clock, as in Apache Kafka: up to one early."""
+"""A wait may end this much early, because the broker's clock counts whole milliseconds."""
 
 
 @pytest.fixture
 def topic(peer: Peer) -> Topic:
-    """Three partitions with ten batches of 3151 bytes each."""
+    """A topic with three partitions, each with ten batches of 3151 bytes."""
     topic = Topic.create(peer, f"fetch-{uuid.uuid4()}", 3)
     batch = batch_of_size(BATCH_BYTES)
     for _ in range(10):
@@ -48,12 +48,12 @@ def topic(peer: Peer) -> Topic:
 
 
 def sizes(peer: Peer, request: FetchRequest, version: int = 12) -> dict[int, int]:
-    """Bytes answered for each partition of the one topic, in the order of the answer."""
+    """Fetch one topic, and return the bytes received for each partition, in response order."""
     (answered,) = peer.call(request, version).responses
     return {p.partition_index: len(p.records) for p in answered.partitions}
 
 
-# --- how much
+# --- size limits
 
 
 @pytest.mark.parametrize("limit", [5000, 7000, 10000, 3151, 6302, 31510])
@@ -158,7 +158,8 @@ def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: i
 @pytest.mark.parametrize("version", [4, 12, 13, 18])
 @pytest.mark.parametrize("offset", [-1, -5, 11, 2**62])
 def test_an_offset_out_of_range_tells_no_offsets(topic: Topic, version: int, offset: int) -> None:
-    answer = topic.fetch(offset, version, max_wait_ms=60_000)  # answered at once
+    # An error is returned without waiting.
+    answer = topic.fetch(offset, version, max_wait_ms=60_000)
     assert answer.error_code == 1
     assert (answer.high_watermark, answer.last_stable_offset) == (-1, -1)
     assert answer.log_start_offset == -1
@@ -227,7 +228,7 @@ def test_the_clients_leader_epoch_is_checked(topic: Topic, epoch: int, code: int
 
 @pytest.mark.parametrize("version", [12, 13, 18])
 def test_a_fetched_epoch_is_compared(topic: Topic, version: int) -> None:
-    """KIP-595: this log knows epoch 0 only, which ends at 10."""
+    """This log has only epoch 0, which ends at offset 10 (KIP-595)."""
     agrees = topic.fetch(5, version, last_fetched_epoch=0)
     assert (agrees.error_code, bool(agrees.records)) == (0, True)
     beyond = topic.fetch(15, version, last_fetched_epoch=0, max_wait_ms=60_000)
@@ -287,7 +288,7 @@ def test_an_unknown_isolation_is_an_unknown_error(
 @pytest.mark.parametrize("version", [4, 9, 10])
 @pytest.mark.parametrize("configs", [{}, {"compression.type": "zstd"}], ids=["batch", "topic"])
 def test_zstd_is_served_in_every_version(peer: Peer, version: int, configs: dict[str, str]) -> None:
-    """Earlier brokers answered 76 below version 10; Kafka 4 does not ask."""
+    """Before version 10, older brokers returned UNSUPPORTED_COMPRESSION_TYPE. Kafka 4 does not."""
     topic = Topic.create(peer, f"zstd-{uuid.uuid4()}", 1, configs)
     topic.produce(batch_of(b"x" * 500, codec=Codec.ZSTD))
     answer = topic.fetch(0, version)
@@ -295,7 +296,7 @@ def test_zstd_is_served_in_every_version(peer: Peer, version: int, configs: dict
     assert [record.value for record in records_of(answer.records)] == [b"x" * 500]
 
 
-# --- how long
+# --- waiting
 
 
 def assert_waits_its_full_time(peer: Peer, request: FetchRequest, version: int = 12) -> None:

@@ -1,7 +1,7 @@
-"""Fetch sessions over a real socket (KIP-227): what is told again, what is not, and how they end.
+"""Tests incremental fetch sessions (KIP-227) on a real socket.
 
-Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka), but for those
-that say so.
+Unless it says otherwise, every test here also passes against Apache Kafka
+(MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
 import time
@@ -22,7 +22,7 @@ VERSIONS = [7, 12, 13, 18]
 
 @pytest.fixture
 def topic(peer: Peer) -> Topic:
-    """Four partitions, each with two batches of 3151 bytes."""
+    """A topic with four partitions, each with two batches of 3151 bytes."""
     topic = Topic.create(peer, f"sessions-{uuid.uuid4()}", 4)
     for _ in range(2):
         peer.call(topic.produce_request(dict.fromkeys(range(4), batch_of_size(BATCH_BYTES))), 12)
@@ -30,7 +30,7 @@ def topic(peer: Peer) -> Topic:
 
 
 class Session:
-    """A fetch session as a client keeps it."""
+    """The client's side of a fetch session."""
 
     def __init__(self, topic: Topic, offsets: dict[int, int], version: int = 12) -> None:
         self.topic = topic
@@ -45,7 +45,7 @@ class Session:
     def ask(
         self, offsets: dict[int, int] | None = None, *, forget: tuple[int, ...] = (), **fields: Any
     ) -> Any:
-        """The response to the next incremental fetch."""
+        """Send the next incremental fetch and return the response."""
         wanted = [self.topic.fetch_topic(offsets, self.version)] if offsets else []
         forgotten = [self.topic.forgotten(*forget, version=self.version)] if forget else []
         named = {"session_id": self.id, "session_epoch": self.epoch} | fields
@@ -54,7 +54,9 @@ class Session:
         return self.topic.peer.call(request, self.version)
 
     def fetch(self, offsets: dict[int, int] | None = None, **options: Any) -> dict[int, Any]:
-        """Partition -> (error code, bytes) of what the next incremental fetch tells."""
+        """Send the next incremental fetch, and return each partition's error code and
+        byte count.
+        """
         response = self.ask(offsets, **options)
         assert (response.error_code, response.session_id) == (0, self.id)
         return answered(response)
@@ -154,7 +156,7 @@ def test_partitions_with_data_take_turns(topic: Topic) -> None:
 
 def test_what_did_not_fit_is_told_as_soon_as_it_fits(topic: Topic) -> None:
     session = Session(topic, {0: 0, 1: 0})
-    # The second partition's batch does not fit beside the first one's: it must not be lost.
+    # The second partition's batch does not fit into this response, so the next must have it.
     assert session.fetch(max_bytes=BATCH_BYTES + 100)[0] == (0, BATCH_BYTES + 100)
     assert session.fetch({0: 2}, max_bytes=BATCH_BYTES + 100) == {1: (0, BATCH_BYTES + 100)}
 
@@ -168,7 +170,7 @@ def test_a_larger_limit_is_obeyed(topic: Topic) -> None:
     assert session.fetch() == {0: (0, 4000)}
 
 
-# --- errors of partitions
+# --- partition errors
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -189,7 +191,7 @@ def test_a_name_that_is_not_known_waits_unless_it_is_alone(topic: Topic) -> None
     assert session.fetch(forget=(0,), max_wait_ms=60_000) == {77: (3, 0)}
 
 
-# --- errors of sessions
+# --- session errors
 
 
 def refusal(peer: Peer, session_id: int, epoch: int, version: int = 12) -> int:
@@ -224,7 +226,7 @@ def test_an_epoch_that_is_not_the_next_changes_nothing(
     session = Session(topic, {0: 1})
     assert refusal(peer, session.id, epoch) == WRONG_EPOCH
     assert session.fetch() == {0: DATA}
-    assert refusal(peer, session.id, 1) == WRONG_EPOCH  # sent again: its answer was lost
+    assert refusal(peer, session.id, 1) == WRONG_EPOCH  # a retry after a lost response
     assert session.fetch() == {0: DATA}
 
 

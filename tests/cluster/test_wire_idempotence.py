@@ -1,4 +1,4 @@
-"""Idempotent producers over a real socket (KIP-98): sequences, duplicates, epochs, restarts.
+"""Tests idempotent producers (KIP-98) on a real socket: sequences, duplicates and epochs.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
@@ -17,7 +17,7 @@ OLD_EPOCH = 47
 
 
 class Producer:
-    """A producer id at work on one partition."""
+    """Produces to one partition with a fixed producer id."""
 
     def __init__(self, topic: Topic, producer_id: int = 4000, epoch: int = 0) -> None:
         self.topic = topic
@@ -25,7 +25,7 @@ class Producer:
         self.epoch = epoch
 
     def send(self, sequence: int, count: int = 1, *, epoch: int | None = None, **how: Any) -> Any:
-        """(error code, base offset, append time) of a batch of `count` records."""
+        """Produce `count` records, and return the error code, base offset and log append time."""
         batch = batch_of(
             *[b"%d" % n for n in range(count)],
             producer_id=self.producer_id,
@@ -59,7 +59,7 @@ def test_a_duplicate_is_answered_with_the_old_offset_and_time(
     producer.topic.produce(batch_of(b"before"))
     assert producer.send(0, 3, **how) == (0, 1, -1)
     assert producer.send(3, 2, **how) == (0, 4, -1)
-    # Only of duplicates is a time told on a topic of create times: that of the first copy.
+    # On a CreateTime topic, only a duplicate gets an append time, which is that of the original.
     assert producer.send(0, 3, **how) == (0, 1, NOW_MS)
     assert producer.send(3, 2, **how) == (0, 4, NOW_MS)
     assert end_offset(producer.topic) == 6
@@ -153,7 +153,7 @@ def test_a_duplicate_in_one_partition_does_not_hold_up_another(topic: Topic) -> 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])
 def test_a_restart_keeps_what_kafka_keeps(own_broker: RunningBroker, ending: str) -> None:
-    """The last batch is a duplicate still, and the next one follows."""
+    """After a restart, the last batch is still a duplicate and the next sequence is accepted."""
     with Peer(own_broker.host, own_broker.port) as peer:
         topic = Topic.create(peer, "kept")
         producer = Producer(topic)
@@ -168,7 +168,8 @@ def test_a_restart_keeps_what_kafka_keeps(own_broker: RunningBroker, ending: str
         topic.peer = peer
         assert end_offset(topic) == 3  # This waits until the broker leads the partition.
         assert producer.send(2, epoch=2) == (0, 2, NOW_MS)
-        # The one before is not in a snapshot. Read back from the log, we know it; Kafka does not.
+        # A snapshot holds only the last batch. minikafka may also know this one from the log, but
+        # Kafka does not.
         assert producer.send(1, epoch=2) in ((OUT_OF_ORDER, -1, -1), (0, 1, NOW_MS))
         assert producer.send(3, epoch=1)[0] == OLD_EPOCH
         assert producer.send(3, epoch=2) == (0, 3, -1)

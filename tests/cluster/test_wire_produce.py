@@ -1,7 +1,6 @@
-"""Produce over a real socket: what is appended, what is refused, and in which words.
+"""Tests Produce on a real socket: versions, acks, multiple partitions and response order.
 
-Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka), but for those
-that say so.
+Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
 import uuid
@@ -79,7 +78,7 @@ def test_acks_0_is_never_answered(topic: Topic) -> None:
     for value in (b"a", b"b"):
         request = topic.produce_request({0: batch_of(value)}, acks=0)
         topic.peer.send(request, 12, unanswered=True)
-    # The next answer is the next question's.
+    # The next response belongs to this request.
     assert topic.produce(batch_of(b"c"), acks=1).base_offset == 2
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"a", b"b", b"c"]
 
@@ -197,7 +196,7 @@ def test_a_request_without_topics_is_answered(peer: Peer) -> None:
     assert peer.call(ProduceRequest(acks=1, timeout_ms=1, topic_data=[]), 12).responses == []
 
 
-# --- the order of answers
+# --- response order
 
 
 def test_pipelined_requests_are_answered_in_order(topic: Topic) -> None:

@@ -1,7 +1,7 @@
-"""Produce over a real socket: batches that are refused, and those that only look wrong.
+"""Tests which produced batches are rejected, and which unusual ones are accepted.
 
-The codes, texts and offsets are Kafka's; every test here also passes against Apache Kafka
-(MINIKAFKA_INTEROP_TARGET=kafka), but for those that say so.
+The error codes, messages and offsets are Apache Kafka's. Unless it says otherwise, every test here
+also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
 import uuid
@@ -59,7 +59,7 @@ ONE = batch_of(b"a")
 
 @pytest.fixture
 def topic(make_topic: Callable[..., Topic]) -> Topic:
-    """A topic with ten records of which three are deleted: its log start is not 0."""
+    """A topic with ten records and a log start offset of 3."""
     topic = make_topic()
     topic.produce(batch_of(*[b"%d" % n for n in range(10)]))
     partition = DeleteRecordsPartition(partition_index=0, offset=3)
@@ -73,7 +73,7 @@ def topic(make_topic: Callable[..., Topic]) -> Topic:
 
 
 def with_bytes(at: int, value: bytes, *, honest_crc: bool = True) -> bytes:
-    """A batch of two records with some bytes of it replaced."""
+    """Return a batch of two records with some of its bytes replaced."""
     batch = bytearray(batch_of(b"a", b"b"))
     batch[at : at + len(value)] = value
     if honest_crc:
@@ -82,11 +82,11 @@ def with_bytes(at: int, value: bytes, *, honest_crc: bool = True) -> bytes:
 
 
 def with_field(at: int, layout: Struct, value: int) -> bytes:
-    """A batch of two records with one field of its header replaced, and an honest CRC."""
+    """Return a batch of two records with one header field replaced, and a matching CRC."""
     return with_bytes(at, layout.pack(value))
 
 
-# --- refused before the log is looked at: no log start offset is told
+# --- rejected before the log is accessed, so the response has no log start offset
 
 BEFORE_THE_LOG = {
     "empty": (b"", 87, None),
@@ -154,7 +154,7 @@ def test_internal_topics_are_for_the_admin_client_only(peer: Peer) -> None:
     created = CreateTopicsRequest(
         topics=[CreatableTopic(name=name, num_partitions=1, replication_factor=1)], timeout_ms=5000
     )
-    peer.call(created, 5)  # 36 when it exists already
+    peer.call(created, 5)  # The topic may exist already.
     topic = Topic(peer, name)
     not_yet = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     refused = wait_until(lambda: topic.produce(ONE), lambda found: found.error_code not in not_yet)
@@ -165,7 +165,7 @@ def test_internal_topics_are_for_the_admin_client_only(peer: Peer) -> None:
 
 @pytest.mark.parametrize("version", [3, 12, 13])
 def test_the_order_of_the_checks(topic: Topic, version: int) -> None:
-    """Known, shape, acks, and only then what is inside."""
+    """The broker checks the partition first, then the framing, then acks, and then the content."""
     cut, corrupt = ONE[:-1], changed(ONE, CRC_AT, bytes(4))
     unknown = Topic(topic.peer, f"unknown-{uuid.uuid4()}", uuid.UUID(int=1 << 70))
     code = 100 if version >= 13 else 3
@@ -176,7 +176,7 @@ def test_the_order_of_the_checks(topic: Topic, version: int) -> None:
     assert topic.produce(corrupt, version, acks=1).error_code == 2
 
 
-# --- refused in the log: its start is told
+# --- rejected by the log, so the response has the log start offset
 
 IN_THE_LOG = {
     "record count 0": with_field(RECORD_COUNT_AT, INT32, 0),
@@ -244,7 +244,7 @@ def test_transactional_batches_need_a_transactional_id(topic: Topic) -> None:
     )
     answer = topic.produce(transactional)
     assert (answer.error_code, answer.log_start_offset) == (53, -1)
-    # The whole request is refused, its plain batches, too.
+    # The whole request is rejected, including its non-transactional batches.
     request = topic.produce_request({0: ONE, 1: transactional})
     (answered,) = topic.peer.call(request, 12).responses
     answers = [(p.index, p.error_code) for p in answered.partition_responses]

@@ -1,4 +1,4 @@
-"""A foreign broker at the controllers' listener: its registration, and what it may do before it.
+"""Tests broker registration and heartbeats on the controller listener, with a fake broker.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
@@ -28,7 +28,7 @@ FAR = 1 << 40
 
 
 class Stranger:
-    """A broker that nobody has started."""
+    """Sends registrations and heartbeats for a broker that does not exist."""
 
     def __init__(self, broker: RunningBroker, peer: Peer) -> None:
         self.peer = peer
@@ -73,7 +73,7 @@ def stranger(own_broker: RunningBroker) -> Iterator[Stranger]:
 
 
 def foo(lowest: int, highest: int) -> Feature:
-    """A feature that nobody has finalised."""
+    """Return a supported range for a feature that the cluster has not finalized."""
     return Feature(name="foo", min_supported_version=lowest, max_supported_version=highest)
 
 

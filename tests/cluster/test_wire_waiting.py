@@ -1,7 +1,6 @@
-"""Fetches that wait, over a real socket: who wakes them, how fast, and with what.
+"""Tests delayed fetches on a real socket: which events complete them, and how quickly.
 
-Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka), but for those
-that say so.
+Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
 import select
@@ -29,13 +28,13 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 
 LONG_MS = 60_000
 VERSIONS = [4, 12, 13, 18]
-GONE = {3, 100}  # Kafka names a topic that went while it was watched by 3, also in versions of ids
+GONE = {3, 100}  # Kafka uses the first even when the fetch names the topic by id.
 TOPIC_RESOURCE = 2
 
 
 @pytest.fixture
 def waiter(shared_broker: RunningBroker) -> Iterator[Peer]:
-    """The one that waits."""
+    """A second connection, for the fetch that waits."""
     with Peer(shared_broker.host, shared_broker.port) as connected:
         yield connected
 
@@ -176,7 +175,7 @@ def test_a_connection_that_goes_takes_its_fetch_along(
     assert topic.produce(batch_of(b"x")).error_code == 0
 
 
-# --- topics that go while somebody waits or watches
+# --- topics that are deleted during a fetch or a session
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -213,13 +212,14 @@ def test_a_session_lives_through_deletion_and_creation(
     park(waiter, fetch_request(session_epoch=1, **incremental), version)
     topic.peer.delete_topic(topic.name)
     assert codes(waiter.receive())[0] in GONE
-    # Told again, but beside a partition that is fine it waits.
+    # The error is repeated, but only after the wait, because the other partition is fine.
     brief = {"session_id": session_id, "max_wait_ms": 50}
     assert codes(waiter.call(fetch_request(session_epoch=2, **brief), version))[0] in GONE
     again = Topic.create(topic.peer, topic.name)
     again.produce(batch_of(b"anew"))
     found = codes(waiter.call(fetch_request(session_epoch=3, **brief), version))
-    # By name it is there again; by id it never comes back (103: Kafka remembers the name).
+    # By name, the new topic is found. The old id never returns, and Kafka may report
+    # INCONSISTENT_TOPIC_ID.
     assert found == {0: 0} or found[0] in GONE | {103}
     forgotten = [topic.forgotten(0, version=version)] if version >= 13 else []
     request = fetch_request(
@@ -241,7 +241,7 @@ def test_a_topic_created_anew_wakes_who_fetches_it_by_name(
     ).session_id
     topic.peer.delete_topic(topic.name)
     again = Topic.create(topic.peer, topic.name)
-    # The new partition is empty; the session stands at 0 and has not been told so.
+    # This fetch tells the session that the new partition is empty.
     park_or_news = fetch_request(session_id=session_id, session_epoch=1, max_wait_ms=300)
     waiter.call(park_or_news, 12)
     park(waiter, fetch_request(session_id=session_id, session_epoch=2, max_wait_ms=LONG_MS), 12)
@@ -302,7 +302,7 @@ def test_produce_tells_the_new_log_start(make_topic: Callable[..., Topic]) -> No
     assert topic.produce(batch_of(b"x")).log_start_offset == 1
 
 
-# --- configs changed while it runs
+# --- dynamic config changes
 
 
 def configure(topic: Topic, key: str, value: str) -> None:

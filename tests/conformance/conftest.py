@@ -1,4 +1,4 @@
-"""A disk, and a file on it whose bytes are known: for everything that sends regions of it."""
+"""Fixtures for tests that send file regions: a disk, and a file with known content."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""ApiVersions names the APIs, versions and features that a stock Apache Kafka 4.3 does."""
+"""ApiVersions lists the same APIs, versions and features as a default Apache Kafka 4.3."""
 
 from harness.advertised import RECORDING, advertised_by_new_node
 from harness.broker import Software

@@ -1,4 +1,4 @@
-"""What code may rely on of a `Disk`: the real one and the simulated one must agree."""
+"""The contract of `Disk`, tested on both the real and the simulated implementation."""
 
 import asyncio
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from minikafka.sim.disk import SimDisk
 
 
 class Place(NamedTuple):
-    """A disk, and an existing empty directory on it."""
+    """A disk and an empty directory on it."""
 
     disk: Disk
     root: str

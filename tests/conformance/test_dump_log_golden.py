@@ -1,4 +1,4 @@
-"""`minikafka dump-log` beside the texts that Kafka's own tool printed of the same directories."""
+"""Compares `minikafka dump-log` with the output of Kafka's tool for the same directories."""
 
 import json
 from collections.abc import Callable
@@ -27,7 +27,7 @@ Dump = Callable[..., str]
 
 @pytest.fixture
 def dump(capfd: pytest.CaptureFixture[str]) -> Dump:
-    """What the tool prints, on stdout and then on stderr, with the paths of the golden texts."""
+    """A function that runs the tool and returns its stdout and stderr, with relative paths."""
 
     def run(*words: str) -> str:
         code = main(["dump-log", *words])

@@ -1,8 +1,8 @@
-"""Real requests to a real Kafka 4.3.0, and what it answered: our answers have the same shape.
+"""Replays requests that were recorded against Apache Kafka 4.3.0, and compares the responses.
 
-`exchanges.jsonl` was recorded against three brokers on one fresh topic, in the order of its lines.
-All requests that this broker serves are sent to it in that order, once; each test compares one
-answer field by field. Values that belong to a cluster (ids, addresses) may differ, no others.
+`exchanges.jsonl` was recorded on three brokers with one new topic. The requests that minikafka
+serves are sent once, in the recorded order. Each test compares one response field by field. Only
+cluster-specific values, such as ids and addresses, may differ.
 """
 
 import json
@@ -26,7 +26,7 @@ from minikafka.server.api.served_apis import SERVED
 
 RECORDED = Path(__file__).parents[3] / "shared" / "kafka" / "exchanges.jsonl"
 
-# Fields that name something of the recorded cluster.
+# These fields identify something in the recorded cluster.
 OWN = {
     "broker_id",
     "cluster_id",
@@ -34,7 +34,7 @@ OWN = {
     "finalized_features_epoch",
     "host",
     "isr_nodes",
-    "leader",  # of a group: a member id
+    "leader",  # the member id of a group's leader
     "leader_id",
     "member_id",
     "node_id",
@@ -43,14 +43,14 @@ OWN = {
     "replica_nodes",
     "topic_id",
 }
-# Lists that are as long as the cluster is large: compared by their first element.
+# These lists have one element per node, so only the first element is compared.
 AS_MANY_AS_NODES = {"brokers", "node_endpoints"}
-# Lists of what is served: ours may be shorter, and what is in them must be the same.
+# These lists name what is served. minikafka's may be shorter, but its elements must be equal.
 AS_MUCH_AS_SERVED = {"api_keys", "finalized_features", "supported_features"}
-# Lists whose order is that of a Java hash table.
+# These lists are in the order of a Java hash table.
 UNORDERED = {"configs"}
 
-# Lines that a single broker cannot answer alike, and why.
+# A single broker cannot give the same response for these lines, for the stated reasons.
 _OF_A_PRODUCER = "names a producer id that the recorded cluster gave out, also under a CRC"
 DIFFERENT = dict.fromkeys(range(65, 75), _OF_A_PRODUCER) | {
     23: "asked of a broker that does not lead the partition",
@@ -62,7 +62,7 @@ DIFFERENT = dict.fromkeys(range(65, 75), _OF_A_PRODUCER) | {
 
 
 class Exchange(NamedTuple):
-    """One line: the request as sent, and the answer with its header, both without their size."""
+    """A recorded request and its response, both with headers but without size prefixes."""
 
     line: int
     key: int
@@ -102,7 +102,9 @@ def decode_response(exchange: Exchange, data: bytes) -> Any:
 
 
 class Client:
-    """A connection that sends recorded requests, with the recorded topic's id made ours."""
+    """Sends recorded requests, replacing the recorded topic and member ids with the
+    current ones.
+    """
 
     def __init__(self, host: str, port: int) -> None:
         self.socket = socket.create_connection((host, port), timeout=TIMEOUT_S)
@@ -125,7 +127,7 @@ class Client:
         return data
 
     def await_coordinator(self, exchange: Exchange) -> None:
-        """Ask until the topic of the coordinators is there, as it was when they were recorded."""
+        """Repeat FindCoordinator until the offsets topic exists, as it did during the recording."""
         wait_until(lambda: not decode_response(exchange, self.ask(exchange)).error_code)
 
     def _learn_ids(self, theirs: CreateTopicsResponse, ours: CreateTopicsResponse) -> None:
@@ -147,10 +149,10 @@ class Client:
 
 @pytest.fixture(scope="module")
 def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[int, bytes]]:
-    """line -> answer; requests whose state we do not have yet are left out."""
+    """minikafka's response for each comparable line of the recording."""
     if not EXCHANGES:
         pytest.skip(f"{RECORDED} is not here")
-    settings = {"broker.rack": "r1", "min.insync.replicas": "2"}  # as the recorded brokers had
+    settings = {"broker.rack": "r1", "min.insync.replicas": "2"}  # as in the recording
     with RunningBroker(tmp_path_factory.mktemp("exchanges"), settings) as broker:
         client = Client(broker.host, broker.port)
         client.await_coordinator(next(e for e in EXCHANGES if e.key == ApiKey.FIND_COORDINATOR))
@@ -182,7 +184,7 @@ def test_recorded_exchanges_are_compared() -> None:
 
 
 def differences(expected: Any, ours: Any, path: str) -> Iterator[str]:
-    """Where `ours` is not what the recorded answer is, each as `path: recorded, ours`."""
+    """Yield a description of each field in which `ours` differs from the recorded response."""
     name = path.rpartition(".")[2].partition("[")[0]
     if isinstance(expected, list) and isinstance(ours, list):
         yield from list_differences(expected, ours, path, name)
@@ -227,7 +229,7 @@ def key_of(element: Any) -> Any:
 
 
 def kind_of(value: Any) -> str:
-    """Which values stand for each other between clusters: unset ones only for unset ones."""
+    """Classify a cluster-specific value. Two values match if both are set or both are unset."""
     if value is None or value in ("", -1, UUID(int=0)):
         return "unset"
     return "list" if isinstance(value, list) else "set"

@@ -1,6 +1,6 @@
-"""What Apache Kafka wrote into `__consumer_offsets` is loaded by our coordinator.
+"""The group coordinator loads a `__consumer_offsets` partition that Apache Kafka wrote.
 
-It lies in the folder `../shared` beside the repository; without it these tests are skipped.
+The files are in `../shared` next to the repository. Without them, these tests are skipped.
 """
 
 from pathlib import Path
@@ -25,7 +25,9 @@ if not GOLDEN.is_dir():
 
 @pytest.fixture
 def loaded(tmp_path: Path) -> GroupCoordinatorShard:
-    """Partition 0, where Kafka's classic, static, simple and transactional groups are."""
+    """The loaded partition 0, which has Kafka's classic, static, simple and
+    transactional groups.
+    """
     settings = BrokerSettings.parse(
         {
             "node.id": "1",

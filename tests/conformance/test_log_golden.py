@@ -1,6 +1,6 @@
-"""Log directories written by Apache Kafka 4.3: we open them, serve them and know what Kafka knew.
+"""minikafka opens and serves log directories that Apache Kafka 4.3 wrote.
 
-They lie in the folder `../shared` beside the repository; without it these tests are skipped.
+The files are in `../shared` next to the repository. Without them, these tests are skipped.
 """
 
 import json
@@ -25,7 +25,7 @@ from minikafka.server.settings.topic import TopicSettings
 
 GOLDEN = Path(__file__).parents[3] / "shared" / "kafka" / "golden-logs"
 WALL_MS = 1_795_375_800_000
-"""A little after Kafka stopped."""
+"""A time shortly after Kafka was stopped."""
 
 if not GOLDEN.is_dir():
     pytest.skip("../shared/kafka/golden-logs is absent", allow_module_level=True)
@@ -50,14 +50,14 @@ def files_below(directory: Path) -> list[str]:
 
 
 def dump(name: str, pattern: str) -> list[tuple[int, ...]]:
-    """Numbers that `pattern` finds in what Kafka's dump tool wrote."""
+    """Return the numbers that `pattern` matches in the output of Kafka's dump tool."""
     text = (GOLDEN / "dump" / f"{name}.dump.txt").read_text()
     return [tuple(map(int, found)) for found in re.findall(pattern, text)]
 
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
-    """A writable copy."""
+    """A writable copy of Kafka's log directory."""
     shutil.copytree(GOLDEN / "data", tmp_path / "data", copy_function=shutil.copyfile)
     for path in tmp_path.rglob("*"):
         path.chmod(0o755 if path.is_dir() else 0o644)
@@ -91,7 +91,7 @@ BROKER = {
 
 
 def served(log: PartitionLog) -> Iterator[tuple[int, int, bytes]]:
-    """(segment base, position, bytes) of every batch, fetched one by one."""
+    """Fetch each batch, and yield its segment's base offset, its position and its bytes."""
     offset = log.log_start_offset
     while True:
         read = log.read(offset, 0, max_offset=log.log_end_offset, min_one_batch=True)
@@ -168,7 +168,7 @@ def test_clean_and_recovered_logs_agree_and_leave_the_records_alone(data: Path, 
     assert (recovered.log_start_offset, recovered.log_end_offset) == (start, end)
     if end > start:
         found = recovered.leader_epochs.entries()
-        if name == "g-compact-0":  # compaction took the first batches of its epoch
+        if name == "g-compact-0":  # Compaction removed the first batches of its epoch.
             assert [epoch for epoch, _ in found] == [epoch for epoch, _ in epochs]
         else:
             assert found == epochs
@@ -202,7 +202,7 @@ def test_a_dense_index_is_rebuilt_byte_by_byte(data: Path) -> None:
         path.unlink()
     log = open_golden(data, "g-segments-0", clean=False)
     log.close()
-    # Its topic had index.interval.bytes=1; ours here has 4096 and batches of 600 bytes.
+    # Kafka's topic had index.interval.bytes=1. This log has 4096, and batches of 600 bytes.
     assert (directory / f"{0:020d}.index").read_bytes() == b""
     shutil.rmtree(directory)
     directory.mkdir()
@@ -223,8 +223,8 @@ def test_a_dense_index_is_rebuilt_byte_by_byte(data: Path) -> None:
     again.append_replicated(kept[f"{60:020d}.log"], WALL_MS)
     again.close()
     del kept["partition.metadata"]
-    # Kafka led again before it stopped and noted that epoch, which has no batch; we note one that
-    # has.
+    # Kafka became leader again before it stopped, and recorded an epoch that has no batches. The
+    # rebuilt checkpoint lacks that epoch.
     assert kept[LEADER_EPOCHS] == b"0\n2\n0 0\n2 85\n"
     kept[LEADER_EPOCHS] = b"0\n1\n0 0\n"
     assert {path.name: path.read_bytes() for path in directory.iterdir()} == kept
@@ -249,7 +249,7 @@ def test_producer_state_is_what_the_newest_snapshot_says(data: Path, name: str) 
     assert {(e.producer_id, e.epoch, e.last_offset) for e in log.producers.entries.values()} <= {
         (e.producer_id, e.epoch, e.last_offset) for e in entries
     }
-    # From the batches alone the same follows, where compaction has left them.
+    # Replaying the batches gives the same state, as far as compaction has kept them.
     for path in snapshots:
         path.unlink(missing_ok=True)
     replayed = open_golden(data, name).producers.entries
@@ -311,7 +311,7 @@ async def test_the_whole_directory_opens_as_left_and_closes_as_found(data: Path)
             wall_ms=WALL_MS,
             producer_expiration_ms=86_400_000,
         )
-        # Every replica leads again; an epoch that has written nothing is noted at the log end.
+        # Every replica becomes leader again. An epoch without batches is recorded at the log end.
         checkpoint = (GOLDEN / "data" / f"{one.topic}-{one.partition}" / LEADER_EPOCHS).read_bytes()
         log.assign_leader_epoch(decode_leader_epochs(checkpoint)[-1][0])
     watermarks = directory.checkpoints.high_watermarks
@@ -322,7 +322,7 @@ async def test_the_whole_directory_opens_as_left_and_closes_as_found(data: Path)
     for name in NAMES:
         for path in sorted((GOLDEN / "data" / name).iterdir()):
             if path.suffix == ".snapshot" and not (data / name / path.name).exists():
-                continue  # removed as Kafka does: neither the newest nor at a segment's base
+                continue  # Kafka also removes old snapshots that are not at a segment's base.
             assert (data / name / path.name).read_bytes() == path.read_bytes(), path
     for name in ("log-start-offset-checkpoint", ".kafka_cleanshutdown"):
         assert (data / name).read_bytes() == (GOLDEN / "data" / name).read_bytes()

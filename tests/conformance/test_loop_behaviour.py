@@ -1,7 +1,7 @@
-"""What code may rely on of an event loop: asyncio, uvloop and the simulated one must agree.
+"""The behaviour that asyncio, uvloop and the simulated event loop must have in common.
 
-Each case is a coroutine that asserts; it runs on every loop, on the simulated one with several
-seeds.
+Each case is a coroutine with assertions. It runs on every loop, and with several seeds on the
+simulated one.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ HOST = "127.0.0.1"
 
 
 def run_on(kind: str, case: Case) -> None:
-    """Run a case to its end on one kind of loop."""
+    """Run a case on one kind of event loop."""
 
     async def bounded() -> None:
         async with asyncio.timeout(60):
@@ -41,7 +41,7 @@ def run_on(kind: str, case: Case) -> None:
 
 
 class Recorder(asyncio.Protocol):
-    """Keeps what it is told. `events` has made, data (once in a row), eof, lost, pause, resume."""
+    """A protocol that records its callbacks in `events`. Consecutive `data` events are merged."""
 
     def __init__(self) -> None:
         self.events: list[str] = []
@@ -79,7 +79,7 @@ class Recorder(asyncio.Protocol):
 
 
 class Buffered(asyncio.BufferedProtocol):
-    """Reads through a small buffer."""
+    """A protocol that reads through a small buffer."""
 
     def __init__(self) -> None:
         self.buffer = bytearray(100)
@@ -102,7 +102,7 @@ class Buffered(asyncio.BufferedProtocol):
 
 
 async def connect(server: Callable[[], P]) -> tuple[Recorder, P]:
-    """A connected pair: the client's protocol and the server's."""
+    """Open a connection, and return the protocols of the client and the server."""
     loop = asyncio.get_running_loop()
     accepted: list[P] = []
 
@@ -185,7 +185,7 @@ async def callbacks_run_in_the_context_given() -> None:
     loop = asyncio.get_running_loop()
     loop.call_soon(lambda: seen.append(variable.get()), context=context)
     loop.call_soon(lambda: seen.append(variable.get()))
-    await eventually(lambda: len(seen) == 2)  # on a busy machine the timer could overtake them
+    await eventually(lambda: len(seen) == 2)  # On a busy machine, the timer could overtake them.
     loop.call_later(0.002, lambda: seen.append(variable.get()), context=context)
     await eventually(lambda: len(seen) == 3)
     assert seen == ["given", "none", "given"]
@@ -324,7 +324,7 @@ async def a_cancelled_connect_leaves_no_connection() -> None:
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    # A later connection comes after whatever the first has left.
+    # This connection is accepted after any that the cancelled attempt has left behind.
     transport, _ = await loop.create_connection(Recorder, HOST, port)
     await eventually(lambda: any(each.made.done() for each in accepted))
     transport.close()
@@ -424,7 +424,7 @@ async def a_peer_that_does_not_read_pauses_the_writer_within_write() -> None:
     await server.lost
 
 
-# -- ends -----------------------------------------------------------------------------------------
+# -- closing
 
 
 async def closing_sends_what_was_written() -> None:

@@ -1,7 +1,7 @@
-"""Our controller beside the metadata log of a real Kafka 4.3.0: the same records, read and decided.
+"""The controller reads the metadata log of Apache Kafka 4.3.0 and makes the same decisions.
 
-The log was written by a broker+controller that was formatted, used, stopped and started again. Its
-directory lies beside the project in our own environment; elsewhere these tests are skipped.
+The log was written by a combined node that was formatted, used, stopped and restarted. It is in
+`../shared` next to the repository. Without it, these tests are skipped.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def image_before(offset: int) -> MetadataImage:
 
 
 def shown(records: Any) -> Counter[str]:
-    """The records without their order: much of Kafka's is that of a Java hash table."""
+    """Return the records as a multiset, because Kafka often writes them in hash order."""
     for record in records:
         if hasattr(record, "features"):
             record.features.sort(key=lambda feature: feature.name)
@@ -104,7 +104,7 @@ def test_our_snapshot_says_what_kafkas_says(end_offset: int) -> None:
 
 
 def controller_at(offset: int) -> ClusterController:
-    """A controller that has replayed Kafka's log up to `offset` (exclusive)."""
+    """Return a controller that has replayed Kafka's log up to, but not including, `offset`."""
     settings = BrokerSettings.parse(
         {
             "node.id": "1",
@@ -129,7 +129,7 @@ def controller_at(offset: int) -> ClusterController:
 
 
 def written(first: int, last: int) -> list[Any]:
-    """What Kafka wrote at these offsets, without no-ops."""
+    """Return the records that Kafka wrote from offset `first` to `last`, without no-op records."""
     found = []
     for batch in batches():
         base = batch.last_offset - len(batch.records or ()) + 1

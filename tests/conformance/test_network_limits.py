@@ -1,4 +1,4 @@
-"""Sizes, counts and silence: what a server does not allow its peers, on every loop."""
+"""Tests the server's limits on request sizes, connections and idle time, on every event loop."""
 
 import asyncio
 import gc
@@ -88,7 +88,7 @@ def test_a_frame_byte_by_byte(loop_name: str) -> None:
 
 @on_both_loops
 def test_the_frame_is_writable(loop_name: str) -> None:
-    """Batches are patched in place, whichever buffer they are in."""
+    """The broker patches batches in place, whichever buffer holds them."""
 
     async def main() -> None:
         def serve(exchange: Exchange, frame: memoryview) -> None:
@@ -127,7 +127,7 @@ def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
             await eventually(lambda: sum(bool(c.own_bytes) for c in server.connections) == 20)
             assert rss_bytes() - before < 4 * MIB
             assert server.memory.held_bytes <= 20 * (64 << 10)
-            # One of them means it, and its bytes need not move for it.
+            # One client sends the whole request, which the server receives without copying.
             await peers[0].send(bytes(100 * MIB - 8))
             assert await peers[0].answer() == b"104857600 " + b"\0\0\0\x0d" + bytes(4)
             assert rss_bytes() - before < 16 * MIB
@@ -146,7 +146,7 @@ def _connect(port: int) -> Client:
 
 @on_both_loops
 def test_requests_that_exhaust_the_budget_all_complete(loop_name: str) -> None:
-    """Sixteen of 4 MiB at a time, in a budget of 6: nobody locks anybody out."""
+    """Sixteen concurrent 4 MiB requests complete within a 6 MiB budget, without deadlock."""
 
     async def main() -> None:
         highest = 0
@@ -173,8 +173,8 @@ def test_requests_that_exhaust_the_budget_all_complete(loop_name: str) -> None:
             async with asyncio.TaskGroup() as group:
                 for number in range(16):
                     group.create_task(one(number))
-            # What has been read before it was known that there is no room: one whole scratch, then
-            # the first 4 KiB of each of the others.
+            # Before it notices the shortage, the server may read one whole scratch buffer and the
+            # first 4 KiB of each other request.
             read_already = SCRATCH_BYTES + 15 * (4 << 10)
             assert 4 * MIB <= highest <= 6 * MIB + read_already
             assert not server.memory.is_short
@@ -412,7 +412,7 @@ def test_socket_options(loop_name: str) -> None:
                         for option in (socket.SO_SNDBUF, socket.SO_RCVBUF)
                     )
                 )
-        assert sizes[1][0] in (20_000, 40_000)  # Linux doubles what it is told
+        assert sizes[1][0] in (20_000, 40_000)  # Linux doubles the value.
         assert sizes[1][1] in (30_000, 60_000)
         assert sizes[0][0] > sizes[1][0]
 

@@ -1,4 +1,4 @@
-"""The order of requests and answers on a connection, on every loop."""
+"""Tests the order of requests and responses on a connection, on every event loop."""
 
 import asyncio
 import logging
@@ -13,7 +13,7 @@ from minikafka.server.network.exchange import Exchange
 
 
 class Service:
-    """Answers 'now' requests at once and keeps all others for the test to complete."""
+    """Responds immediately to requests that end in `now`, and keeps the others for the test."""
 
     def __init__(self) -> None:
         self.seen: list[bytes] = []
@@ -271,7 +271,8 @@ def test_an_answer_to_a_lost_connection_is_dropped(loop_name: str) -> None:
             async with client(port) as peer:
                 await peer.send(framed(b"1"))
                 await eventually(lambda: len(service.open) == 1)
-            # The end of the stream has been seen, the loss of the connection perhaps not.
+            # The server has seen the end of the stream, but perhaps not yet the loss of the
+            # connection.
             await eventually(lambda: service.open[b"1"].closed)
             service.complete(b"1")
             await eventually(lambda: not server.connections)
@@ -311,7 +312,7 @@ def test_an_exception_closes_its_connection_only(
 
 @on_both_loops
 def test_an_exchange_that_fails_large_is_told_it_is_lost(loop_name: str) -> None:
-    """The frame has its own buffer here: another way through the connection."""
+    """A large frame gets its own buffer, which takes a different code path."""
 
     async def main() -> None:
         lost: list[int] = []

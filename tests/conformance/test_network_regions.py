@@ -1,4 +1,4 @@
-"""Regions of files reach the peer byte for byte, by every path, on every loop, at any speed."""
+"""File regions reach the client byte for byte, on every send path and event loop."""
 
 import asyncio
 import gc
@@ -30,7 +30,7 @@ from minikafka.server.network.region_sender import Part
 
 
 def content(parts: Sequence[Part]) -> bytes:
-    """What a peer should read."""
+    """Return the bytes that a client should receive for these parts."""
     return b"".join(
         DATA[part.position : part.position + part.size]
         if isinstance(part, FileRegion)
@@ -42,7 +42,9 @@ def content(parts: Sequence[Part]) -> bytes:
 async def check(
     loop_name: str, send_path: str, shapes: Sequence[Callable[[], Sequence[Part]]]
 ) -> None:
-    """Ask for all shapes in one burst, thrice; the answers are the bytes, in order."""
+    """Request all response shapes in one burst, three times, and check the bytes and
+    their order.
+    """
     expected = []
     for shape in shapes:
         parts = shape()
@@ -339,7 +341,7 @@ def test_a_consumer_that_does_not_drain_costs_little(
 def test_where_sendfile_does_not_apply_files_are_read(
     loop_name: str, send_path: str, file: LocalFile, caplog: pytest.LogCaptureFixture
 ) -> None:
-    readable, writable = os.pipe()  # sendfile refuses to send from a pipe
+    readable, writable = os.pipe()  # sendfile cannot read from a pipe.
     odd = [OddFile(file, None), OddFile(file, readable)]
 
     async def main() -> None:

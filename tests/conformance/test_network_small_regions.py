@@ -1,4 +1,4 @@
-"""Small answers with regions: by every path the same bytes."""
+"""Small responses with file regions arrive unchanged on every send path."""
 
 import asyncio
 import gc
@@ -17,7 +17,7 @@ SMALL = 49_767  # three batches of 16 KiB
 
 
 def small_parts(file: LocalFile, number: int) -> Sequence[Part]:
-    """Answers as those to fetches, of changing sizes and places."""
+    """Return the parts of a fetch-like response whose size and position depend on `number`."""
     region = file.region(number * 12_345, SMALL + number)
     head = b"head %d" % number
     return (head, region, b"tail") if number % 3 else (head, region)
@@ -31,7 +31,7 @@ def small_content(number: int) -> bytes:
 
 @every_way
 def test_small_answers_to_a_slow_reader(loop_name: str, send_path: str, file: LocalFile) -> None:
-    """Many in flight: some leave at once, some in part, some wait behind them."""
+    """With many responses in flight, some are sent whole, some in part, and some must wait."""
 
     async def main() -> None:
         async with (

@@ -1,4 +1,4 @@
-"""Everything at once, seeded: nothing is leaked, nobody is left, no callback of the loop fails."""
+"""Under random client and handler behaviour, the server leaks nothing and no callback fails."""
 
 import asyncio
 import contextlib
@@ -28,7 +28,7 @@ MIB = 1 << 20
 
 
 class Chaos:
-    """Answers at once, later, with regions, or not at all; closes; fails."""
+    """A handler that randomly responds now or later, sends file regions, closes or raises."""
 
     def __init__(self, file: LocalFile, seed: int) -> None:
         self.file = file
@@ -65,7 +65,7 @@ class Chaos:
 
 
 async def storm(port: int, seed: int, rounds: int) -> None:
-    """A client of bad manners."""
+    """Act as a misbehaving client that sends bad frames, stops reading and resets connections."""
     random = Random(seed)
     for _ in range(rounds):
         with contextlib.suppress(OSError, TimeoutError, AssertionError):

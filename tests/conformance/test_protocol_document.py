@@ -1,4 +1,4 @@
-"""docs/protocol.md tells what the tables and schemas in the code say."""
+"""The tables in docs/protocol.md match the schemas in the code."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Our schemas, field by field, against the JSON schemas that Kafka 4.3 ships."""
+"""Compares minikafka's message schemas field by field with the JSON schemas of Kafka 4.3."""
 
 import json
 import re
@@ -53,9 +53,9 @@ def common(a: Range, b: Range) -> Range:
 
 
 def default_of(field: dict[str, Any], nullable: bool) -> Any:
-    """A schema's default in one form: JSON null counts as none given, the text "null" as null.
+    """Normalize a field's default. JSON null means no default, and the string "null" means null.
 
-    Records have none; ours is null where that can be written, else empty.
+    Records fields have no default in Kafka. minikafka uses null if allowed, and otherwise no bytes.
     """
     given, kind = field.get("default"), field["type"]
     if given == "null" or (kind == "records" and nullable):

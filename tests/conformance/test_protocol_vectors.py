@@ -1,4 +1,4 @@
-"""Messages with the bytes that Kafka 4.3's own serialisers gave them."""
+"""Compares the codec with messages that Kafka 4.3's own serializers encoded."""
 
 from pathlib import Path
 

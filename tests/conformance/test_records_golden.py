@@ -1,6 +1,6 @@
-"""Log files written by Apache Kafka 4.3: every batch holds the records that its dump tool lists.
+"""Batches that Apache Kafka 4.3 wrote decode to the records that its dump tool lists.
 
-They lie in the folder `../shared` beside the repository; without it these tests are skipped.
+The files are in `../shared` next to the repository. Without them, these tests are skipped.
 """
 
 import json
@@ -101,7 +101,7 @@ def test_records(name: str) -> None:
 
 @FILES
 def test_batches_rebuilt_from_their_records_are_the_same_bytes(name: str) -> None:
-    """Uncompressed ones that no compaction has touched; of the others the records."""
+    """Bytes are compared for uncompressed, uncompacted batches, and records for compressed ones."""
     data = bytes_of(name)
     for position, header in walk(data):
         batch = data[position : position + header.size_bytes]

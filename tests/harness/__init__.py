@@ -1,1 +1,1 @@
-"""Brokers as child processes, foreign clients and tools, for the cluster and interop tests."""
+"""Shared test support: broker processes, third-party clients, Kafka's tools and test doubles."""

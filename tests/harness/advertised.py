@@ -1,4 +1,7 @@
-"""What a node says in ApiVersions, as lines of text. As a program it records Apache Kafka's."""
+"""Formats a node's ApiVersions responses as lines of text.
+
+Run this module as a program to record the responses of Apache Kafka.
+"""
 
 import tempfile
 from pathlib import Path
@@ -11,7 +14,10 @@ RECORDING = Path(__file__).parents[1] / "conformance/vectors/api-versions-4.3.tx
 
 
 def advertised(host: str, broker_port: int, controller_port: int) -> list[str]:
-    """APIs and features on both listeners; v3 leaves features out whose lowest level is 0."""
+    """Return the APIs and features that the broker and controller listeners advertise.
+
+    Both v3 and v4 are requested, because v3 omits the features whose minimum level is 0.
+    """
     request = ApiVersionsRequest(client_software_name="test", client_software_version="1")
     lines = []
     for listener, port in (("broker", broker_port), ("controller", controller_port)):

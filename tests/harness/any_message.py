@@ -1,4 +1,4 @@
-"""Requests of any API, with something in each list, and what answers say, whatever they are."""
+"""Builds a sample request for any API, and collects the error codes of any response."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ _PLAIN = {"String": "", "Int32": 0}
 
 
 def filled(struct: type[Struct], version: int) -> Any:
-    """An instance with one element in each list that the version has."""
+    """Return an instance of `struct` with one element in each array that `version` has."""
     return struct(
         **{
             field.name: [
@@ -29,7 +29,7 @@ def request_of(key: ApiKey, version: int) -> Message:
 
 
 def error_codes(value: Any) -> set[int]:
-    """All codes in an answer but those of success."""
+    """Return all error codes other than NONE in a response, including those of nested structs."""
     codes: set[int] = set()
     for field in fields_of(type(value)):
         inner = getattr(value, field.name)

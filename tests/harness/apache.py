@@ -1,7 +1,7 @@
-"""Apache Kafka itself: its jars, fetched once with Maven, and the commands that run them.
+"""Downloads Apache Kafka with Maven and builds the commands that run its broker and tools.
 
-The jars live below `$KAFKA_HOME/libs`, by default `~/.cache/apache-kafka-4.3.0/libs`; the unpacked
-Kafka distribution has the same layout, so pointing KAFKA_HOME at one works as well.
+The jars are stored in `$KAFKA_HOME/libs`, by default `~/.cache/apache-kafka-4.3.0/libs`. An
+unpacked Kafka distribution has the same layout, so KAFKA_HOME may also point to one.
 """
 
 import os
@@ -25,7 +25,7 @@ _BY_HAND = f"or set KAFKA_HOME to an unpacked Kafka {VERSION}"
 LOGGING = Path(__file__).with_name("log4j2.properties")
 CLASS_ARCHIVE = Path(__file__).parents[2] / "build/interop/kafka-classes.jsa"
 
-# What Kafka's own start script passes to the JVM.
+# These are the JVM flags of Kafka's own start script.
 SERVER_FLAGS = (
     "-Xms1G",
     "-Xmx1G",
@@ -36,7 +36,7 @@ SERVER_FLAGS = (
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 )
-# Tools live for two seconds: the first compiler tier and the serial collector start fastest.
+# A tool runs for about two seconds, so these flags favour a fast start of the JVM.
 TOOL_FLAGS = ("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto")
 
 TOOLS = {
@@ -74,7 +74,7 @@ TOOLS = {
 
 
 def home() -> Path:
-    """The directory whose `libs` holds (or will hold) Kafka's jars."""
+    """Return the directory whose `libs` subdirectory holds Kafka's jars once they are installed."""
     if given := os.environ.get("KAFKA_HOME"):
         return Path(given)
     return Path.home() / ".cache" / f"apache-kafka-{VERSION}"
@@ -82,7 +82,7 @@ def home() -> Path:
 
 @cache
 def java() -> str | None:
-    """The Java launcher of JAVA_HOME or the path, if it is new enough for Kafka 4."""
+    """Return the `java` of JAVA_HOME or PATH, or None if it is missing or too old for Kafka 4."""
     java_home = os.environ.get("JAVA_HOME")
     launcher = shutil.which("java", path=f"{java_home}/bin" if java_home else None)
     if launcher is None:
@@ -97,7 +97,7 @@ def installed() -> bool:
 
 
 def install() -> None:
-    """Fetch the jars with Maven unless they are there. Raises RuntimeError with what is missing."""
+    """Download missing jars with Maven. Raises RuntimeError if Java or Maven is unavailable."""
     if java() is None:
         raise RuntimeError(f"Apache Kafka {VERSION} needs Java {JAVA_AT_LEAST} or newer")
     if not installed():
@@ -105,7 +105,7 @@ def install() -> None:
 
 
 def streams_jars() -> Path:
-    """The class path of Kafka Streams, fetched on first use: with RocksDB it is large."""
+    """Return the class path of Kafka Streams. Its large jars are downloaded on first use."""
     directory = home() / "streams-libs"
     if not directory.exists():
         _install_jars([f"org.apache.kafka:kafka-streams:{VERSION}"], directory)
@@ -122,13 +122,13 @@ def _install_jars(artifacts: Sequence[str], directory: Path) -> None:
         pom.write_text(_pom(artifacts))
         goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
         _fetch([maven, "-B", "-f", str(pom), goal, f"-DoutputDirectory={scratch}/libs"])
-        # Renamed as a whole: an interrupted download never looks like an installation.
+        # Renaming the directory last means that an interrupted download never looks installed.
         shutil.rmtree(directory, ignore_errors=True)
         Path(scratch, "libs").rename(directory)
 
 
 def available() -> bool:
-    """Install Apache Kafka if necessary; where that is impossible, say why on stderr."""
+    """Install Apache Kafka if necessary. On failure, print the reason and return False."""
     try:
         install()
     except RuntimeError as error:
@@ -138,7 +138,7 @@ def available() -> bool:
 
 
 def _fetch(command: Sequence[str]) -> None:
-    """Run Maven, and show a dot for each file that it has downloaded."""
+    """Run Maven and print a dot for each downloaded file."""
     sys.stderr.write(f"Fetching Apache Kafka {VERSION} into {home()}, once ")
     sys.stderr.flush()
     errors = []
@@ -174,13 +174,13 @@ def command(
     flags: Sequence[str],
     classes: Path | None = None,
 ) -> list[str]:
-    """The command line that runs a class of Kafka's, or one of ours below `classes`."""
+    """Return the command line that runs a class from Kafka's jars or from `classes`."""
     launcher = java()
     assert launcher is not None, "install() comes first"
     class_path = f"{home()}/libs/*" if classes is None else f"{home()}/libs/*:{classes}"
     options = (f"-Dlog4j2.configurationFile={LOGGING}", "-cp", class_path)
     if set(TOOL_FLAGS) <= set(flags) and CLASS_ARCHIVE.exists():
-        # The JVM ignores an archive of other jars or of another JVM.
+        # The JVM ignores the archive if it was built from other jars or by another JVM.
         flags = (*flags, f"-XX:SharedArchiveFile={CLASS_ARCHIVE}", "-Xlog:cds*=off")
     return [launcher, *flags, *options, main_class, *arguments]
 
@@ -192,6 +192,6 @@ def server_command(properties: Path, flags: Sequence[str] = SERVER_FLAGS) -> lis
 def run_tool(
     name: str, *arguments: str, stdin: bytes = b"", timeout_s: float = 90
 ) -> subprocess.CompletedProcess[bytes]:
-    """Run one of Kafka's command line tools to its end; the exit code is the caller's to judge."""
+    """Run one of Kafka's command-line tools. The caller must check the exit status."""
     line = command(TOOLS[name], arguments, TOOL_FLAGS)
     return subprocess.run(line, input=stdin, capture_output=True, timeout=timeout_s, check=False)

@@ -1,7 +1,7 @@
-"""A broker as a child process: started from a server.properties, killed, stopped, started again.
+"""Runs a broker as a child process that tests can kill, stop and restart.
 
-The same class starts minikafka and Apache Kafka with the same file, so that a test can be shown to
-be right against the original, and a benchmark gives both the same work.
+The same class starts minikafka or Apache Kafka from the same `server.properties`. A test can
+therefore be validated against Apache Kafka, and a benchmark gives both the same work.
 """
 
 import base64
@@ -33,29 +33,35 @@ class Software(Enum):
 
 
 class BrokerDied(Exception):
-    """The process ended by itself or never answered; the message shows the end of its log."""
+    """The broker exited unexpectedly or did not respond.
+
+    The message includes the end of its log.
+    """
 
 
 def target() -> Software:
-    """What the suites run against: minikafka unless MINIKAFKA_INTEROP_TARGET=kafka."""
+    """Return the software under test: minikafka, unless MINIKAFKA_INTEROP_TARGET is `kafka`."""
     return Software(os.environ.get("MINIKAFKA_INTEROP_TARGET", "minikafka"))
 
 
-# Below the range from which the kernel takes ports for outgoing connections: a broker that is
-# restarted finds its port free, whatever clients have connected meanwhile.
+# These ports are below the kernel's ephemeral range, so no outgoing connection can take the port of
+# a broker that is restarting.
 LISTENING_PORTS = range(12_000, 32_000)
 _handed_out: set[int] = set()
 
 
 @cache
 def _reservations() -> int:
-    """A file in which every test process locks one byte for each of its ports, until it ends."""
+    """Open the file in which test processes reserve ports.
+
+    A process locks the byte at each of its port numbers, and keeps the locks until it exits.
+    """
     path = Path(tempfile.gettempdir(), f"minikafka-test-ports-{os.getuid()}")
     return os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
 
 
 def free_port() -> int:
-    """A port that nobody listens on, and that no other test has for a broker that is down."""
+    """Reserve and return a port that is neither in use nor reserved by another test."""
     while True:
         port = secrets.choice(LISTENING_PORTS)
         if reserve_port(port):
@@ -63,7 +69,7 @@ def free_port() -> int:
 
 
 def reserve_port(port: int) -> bool:
-    """Whether this port is free in that sense; then it is the caller's."""
+    """Reserve `port` for this process. Return False if it is in use or already reserved."""
     if port in _handed_out:
         return False
     with socket.socket() as probe:
@@ -77,7 +83,7 @@ def reserve_port(port: int) -> bool:
 
 
 def new_id() -> str:
-    """An id as Kafka writes it, for a cluster or a directory; tools take a leading dash amiss."""
+    """Return a random cluster or directory id. Tools would mistake a leading dash for an option."""
     while True:
         made = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         if not made.startswith("-"):
@@ -85,8 +91,10 @@ def new_id() -> str:
 
 
 def _environment() -> dict[str, str]:
-    """Without Kafka's variables, which would be settings, and with the bytecode that an installed
-    program has: compiling it anew costs each start 0.12 s.
+    """Return the environment for a broker process.
+
+    KAFKA_ variables are removed because the broker would read them as settings. Bytecode caching is
+    enabled because compiling adds 0.12 s to every start.
     """
     return {
         name: value
@@ -104,10 +112,10 @@ class Listener(NamedTuple):
 
 
 class RunningBroker:
-    """One node, broker and controller, on fixed ports of the loopback with data in a directory.
+    """A combined broker and controller process on fixed loopback ports.
 
-    It owns the child process and its `server.properties`; the log directory outlives the process,
-    so `kill()` followed by `start()` is a restart on the same data and the same port.
+    The log directory outlives the process, so `kill()` followed by `start()` restarts the node with
+    the same data and ports.
     """
 
     jvm_flags: tuple[str, ...] = apache.SERVER_FLAGS
@@ -122,7 +130,7 @@ class RunningBroker:
         host: str = "127.0.0.1",
         packages: Path = PROJECT,
     ) -> None:
-        """`packages` is the directory with the package `minikafka` that is started."""
+        """`packages` is the directory that contains the `minikafka` package to run."""
         self.directory = directory
         self.packages = packages
         self.software = software or target()
@@ -138,7 +146,7 @@ class RunningBroker:
         self.configure(settings or {})
 
     def configure(self, settings: Mapping[str, str]) -> None:
-        """Write `server.properties` anew, for the next start."""
+        """Rewrite `server.properties`. The settings take effect at the next start."""
         self.properties_file.write_text(
             "".join(f"{key}={value}\n" for key, value in self._settings(settings).items())
         )
@@ -210,7 +218,10 @@ class RunningBroker:
         return Wire(self.host, self.port)
 
     def format(self) -> float:
-        """What Kafka's users do by hand with kafka-storage, in seconds; minikafka needs none."""
+        """Format Apache Kafka's log directory with kafka-storage, and return the seconds it took.
+
+        minikafka needs no formatting, so this returns 0 for it.
+        """
         if self.software is Software.MINIKAFKA or (self.log_dir / "meta.properties").exists():
             return 0.0
         cluster_id = new_id()
@@ -227,9 +238,10 @@ class RunningBroker:
         return time.perf_counter() - started
 
     def start(self, timeout_s: float = 60, *, until_listed: bool = True) -> float:
-        """Start the process; returns the seconds from exec to the first answered ApiVersions.
+        """Start the broker, and return the seconds until its first ApiVersions response.
 
-        By default it also waits, uncounted, until the broker lists itself in Metadata.
+        With `until_listed`, also wait until the broker lists itself in Metadata. That time is not
+        counted.
         """
         started = time.perf_counter()
         self.spawn()
@@ -240,7 +252,7 @@ class RunningBroker:
         return elapsed
 
     def spawn(self) -> None:
-        """Start the process and wait for nothing."""
+        """Start the process without waiting for it to respond."""
         assert self.process is None, "the broker is running"
         with self.output_file.open("ab") as output:
             self.process = subprocess.Popen(
@@ -249,7 +261,7 @@ class RunningBroker:
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 env=_environment(),
-                cwd=self.packages,  # `python -m` finds them there, installed or not.
+                cwd=self.packages,  # `python -m` imports from here, installed or not.
             )
 
     def _command(self) -> list[str]:
@@ -290,14 +302,17 @@ class RunningBroker:
         )
 
     def kill(self) -> None:
-        """SIGKILL: nothing is flushed, closed or said. Also the quick way to end a test."""
+        """Kill the process with SIGKILL, so that it flushes and closes nothing."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()
             self.process = None
 
     def stop(self, timeout_s: float = TIMEOUT_S) -> int:
-        """SIGTERM and wait; returns the exit code. Raises BrokerDied when it does not end."""
+        """Send SIGTERM and return the exit status.
+
+        Raises BrokerDied if the process does not exit.
+        """
         assert self.process is not None, "the broker is not running"
         self.process.terminate()
         try:

@@ -1,4 +1,4 @@
-"""Keys and certificates made on the spot, in each format that a broker reads."""
+"""Generates keys and certificates in each format that a broker can read."""
 
 import ipaddress
 import ssl
@@ -15,7 +15,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
 
 
 class Identity:
-    """A key and its certificate. Without an `issuer` it is a root; others are for 127.0.0.1."""
+    """A private key and its certificate.
+
+    Without an `issuer`, it is a self-signed root. Otherwise the certificate is valid for `hosts`.
+    """
 
     def __init__(
         self,
@@ -55,7 +58,7 @@ class Identity:
         return self.key.private_bytes(Encoding.PEM, form, _encryption(password)).decode()
 
     def inline(self, prefix: str = "") -> dict[str, str]:
-        """As the key store in a broker's settings."""
+        """Return the broker settings that contain this key and its chain as PEM text."""
         return {
             f"{prefix}ssl.keystore.key": self.key_pem(),
             f"{prefix}ssl.keystore.certificate.chain": self.chain_pem,
@@ -93,7 +96,10 @@ def jks(
     trusted: Sequence[Identity] = (),
     key_password: str | None = None,
 ) -> bytes:
-    """As keytool writes it; `interop/test_tls.py` has the broker read keytool's own."""
+    """Build a JKS store in keytool's format.
+
+    `interop/test_tls.py` uses stores from keytool itself.
+    """
     entries = [struct.pack(">IH2sQ", 2, 2, b"ca", 0) + _jks_certificate(each) for each in trusted]
     for each in keys:
         plain = each.key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, _encryption(""))

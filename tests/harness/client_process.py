@@ -1,6 +1,7 @@
-"""A client program of `tests/interop/members` as a child process.
+"""Runs a client program from `tests/interop/members` as a child process.
 
-It takes key=value arguments and commands on standard input, and reports events as lines of JSON.
+Such a program takes `key=value` arguments, reads commands from standard input, and prints each
+event as a line of JSON.
 """
 
 import json
@@ -20,7 +21,7 @@ def python_command(program: str) -> list[str]:
 
 
 class ClientProcess:
-    """The process, and what it has said so far."""
+    """A client process and the events that it has reported so far."""
 
     def __init__(self, program: list[str], settings: dict[str, str]) -> None:
         self.client_id = settings["client"]
@@ -71,7 +72,7 @@ class ClientProcess:
         return [each for each in self.events if each["event"] == event]
 
     def ask(self, command: str, *answers: str) -> dict[str, Any]:
-        """Send a command and wait for the next event of one of these kinds."""
+        """Send a command and return the next event whose kind is one of `answers`."""
         before = len(self.events)
 
         def answered() -> list[dict[str, Any]]:
@@ -82,13 +83,13 @@ class ClientProcess:
         return answered()[0]
 
     def finish(self) -> None:
-        """Have it leave its group and end in good order."""
+        """Make the client leave its group, and check that it exits with status 0."""
         self._command("leave")
         self._ended()
         assert self.process.returncode == 0, self.story()
 
     def kill(self) -> None:
-        """SIGKILL: nobody is told anything. Also how a test tidies up."""
+        """Kill the process with SIGKILL, so that it cannot leave its group."""
         self.process.kill()
         self._ended()
 
@@ -111,7 +112,7 @@ class ClientProcess:
         assert self.process.poll() is None, f"the client exited: {self.story()}"
 
     def story(self) -> str:
-        """Who it is and the last it said, for a failed assertion."""
+        """Return the client's id, latest events and latest errors, for a failure message."""
         shown = [each for each in self.events if each["event"] != "record"][-6:]
         return f"{self.client_id} said {shown} {self.errors[-6:]}"
 

@@ -1,7 +1,7 @@
-"""The Python clients nobody here wrote, behind one pair of verbs: produce all, read all.
+"""A common interface to three third-party Python clients: produce records, and read them back.
 
-Readers are assigned their partitions by hand, so no consumer group takes part. Whatever a client
-reports as failed raises; a record that was not acknowledged is a failed test, not a warning.
+Consumers get their partitions by manual assignment, so no consumer group is involved. Any failure
+that a client reports, including an unacknowledged record, fails the test.
 """
 
 import asyncio
@@ -9,18 +9,18 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-import aiokafka  # type: ignore[import-untyped]  # has none
+import aiokafka  # type: ignore[import-untyped]  # no type stubs
 import confluent_kafka
 import pytest
 
 from harness.waiting import wait_until
 
 with warnings.catch_warnings():
-    # It reads its message schemas by a call that Python deprecates.
+    # kafka-python loads its message schemas with a deprecated function.
     warnings.simplefilter("ignore", DeprecationWarning)
-    import kafka  # type: ignore[import-untyped]  # has none
+    import kafka  # type: ignore[import-untyped]  # no type stubs
 
-# The same, for what it imports later, in tests that turn every warning into an error.
+# This ignores the same warning in modules that kafka-python imports later.
 THEIR_WARNINGS = pytest.mark.filterwarnings(r"ignore::DeprecationWarning:kafka\.")
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -28,14 +28,14 @@ READ_TIMEOUT_S = 60
 
 
 class Keyed(NamedTuple):
-    """What a test produces."""
+    """A record to produce."""
 
     key: bytes | None
     value: bytes | None
 
 
 class Stored(NamedTuple):
-    """What a client read, where it read it."""
+    """A consumed record with its partition and offset."""
 
     partition: int
     offset: int
@@ -44,21 +44,21 @@ class Stored(NamedTuple):
 
 
 class Client(Protocol):
-    """A foreign client; `name` is what the test ids show."""
+    """A third-party client. Its `name` appears in test ids."""
 
     name: str
 
     def produce(
         self, bootstrap: str, topic: str, records: Sequence[Keyed], codec: str = "none"
     ) -> None:
-        """Produce all with acks=all and wait until each is acknowledged."""
+        """Produce the records with acks=all, and wait until all are acknowledged."""
 
     def read(self, bootstrap: str, topic: str, partitions: int = 1) -> list[Stored]:
-        """All records of partitions 0 … n-1 up to their present ends, each partition in order."""
+        """Read the first `partitions` partitions up to their current end offsets, each in order."""
 
 
 class ConfluentKafka:
-    """confluent-kafka, that is librdkafka, as an idempotent producer."""
+    """confluent-kafka (librdkafka) with an idempotent producer."""
 
     name = "confluent-kafka"
 
@@ -83,7 +83,7 @@ class ConfluentKafka:
                 try:
                     producer.produce(topic, record.value, record.key, on_delivery=delivered)
                     break
-                except BufferError:  # Its queue is full: serve delivery reports, then again.
+                except BufferError:  # The queue is full. Serve delivery reports and retry.
                     producer.poll(0.1)
         unsent = producer.flush(READ_TIMEOUT_S)
         assert unsent == 0, f"{unsent} records were never acknowledged"
@@ -96,7 +96,7 @@ class ConfluentKafka:
                 "group.id": "unused: partitions are assigned",
                 "enable.auto.commit": False,
                 "check.crcs": True,
-                # It rests a second whenever this many records wait to be consumed.
+                # librdkafka pauses fetching for a second whenever this many records are queued.
                 "queued.min.messages": 1_000_000,
             }
         )
@@ -107,7 +107,7 @@ class ConfluentKafka:
             expected, stored = sum(ends), list[Stored]()
             while len(stored) < expected:
                 wanted = min(10_000, expected - len(stored))
-                batch = consumer.consume(wanted, READ_TIMEOUT_S)  # Waits for that many.
+                batch = consumer.consume(wanted, READ_TIMEOUT_S)  # This blocks until all arrive.
                 assert batch, f"{len(stored)} of {expected} records came, then nothing"
                 stored += map(self._stored, batch)
             return stored
@@ -116,7 +116,7 @@ class ConfluentKafka:
 
     @staticmethod
     def _end(consumer: confluent_kafka.Consumer, place: confluent_kafka.TopicPartition) -> int:
-        """The high watermark, once a leader that has just come knows it; librdkafka asks once."""
+        """Return the high watermark, retrying while a new leader does not know it yet."""
 
         def high_watermark() -> int:
             try:
@@ -138,15 +138,15 @@ class ConfluentKafka:
 
 
 def librdkafka_sends_plain(codec: str, api_versions: Mapping[int, tuple[int, int]]) -> bool:
-    """Whether librdkafka takes this broker for too old for the codec and does not compress.
+    """Return whether librdkafka considers the broker too old for `codec` and skips compression.
 
-    It knows brokers that understand LZ4 by their serving FindCoordinator (key 10), of all things.
+    librdkafka assumes that a broker supports LZ4 only if it serves FindCoordinator (API key 10).
     """
     return codec == "lz4" and 10 not in api_versions
 
 
 class AioKafka:
-    """aiokafka, on an event loop of its own for each call."""
+    """aiokafka, with a new event loop for each call."""
 
     name = "aiokafka"
 
@@ -197,7 +197,7 @@ class AioKafka:
 
 
 class KafkaPython:
-    """kafka-python, idempotent as its current versions are by default."""
+    """kafka-python with an idempotent producer, which is the default in its current versions."""
 
     name = "kafka-python"
 
@@ -241,7 +241,7 @@ PYTHON_CLIENTS: tuple[Client, ...] = (ConfluentKafka(), AioKafka(), KafkaPython(
 
 
 def by_partition(stored: Sequence[Stored]) -> dict[int, list[Keyed]]:
-    """The records of each partition in the order read; asserts that offsets are 0, 1, 2 …"""
+    """Group the records by partition, and assert that each partition's offsets count up from 0."""
     grouped: dict[int, list[Keyed]] = {}
     for record in stored:
         partition = grouped.setdefault(record.partition, [])

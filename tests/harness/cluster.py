@@ -1,7 +1,7 @@
-"""Several nodes as child processes: one cluster, started, broken and asked from outside.
+"""Runs a cluster of several nodes as child processes.
 
-The same class starts minikafka, Apache Kafka, or some of each; a node may change its software
-between two starts on the same directory.
+Each node may be minikafka or Apache Kafka, and may switch from one to the other between two starts
+on the same directory.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,7 +12,7 @@ from harness.broker import Software, new_id, target
 from harness.cluster_node import Node
 from harness.cluster_questions import CLUSTER_TIMEOUT_S, AskedCluster
 
-# What must survive the loss of a node has three replicas, of which two have to hold a record.
+# With three replicas and a minimum ISR of two, acknowledged data survives the loss of one node.
 SETTINGS = {
     "default.replication.factor": "3",
     "min.insync.replicas": "2",
@@ -25,7 +25,7 @@ SETTINGS = {
 
 
 class RunningCluster(AskedCluster):
-    """`count` combined nodes on fixed ports, each with a directory that outlives its process."""
+    """`count` combined nodes on fixed ports. Their directories outlive their processes."""
 
     def __init__(
         self,
@@ -38,7 +38,10 @@ class RunningCluster(AskedCluster):
         dynamic: bool = False,
         places: Sequence[tuple[str, Sequence[str]]] | None = None,
     ) -> None:
-        """`places`: host and launcher of each node. `dynamic`: voters live in the log (KIP-853)."""
+        """`places` gives each node's address and launcher command.
+
+        With `dynamic`, the voter set is stored in the metadata log (KIP-853).
+        """
         chosen = software or target()
         kinds = [chosen] * count if isinstance(chosen, Software) else list(chosen)
         where = places or [("127.0.0.1", ())] * len(kinds)
@@ -56,14 +59,14 @@ class RunningCluster(AskedCluster):
     def _quorum(self) -> dict[str, str]:
         if self.dynamic:
             addresses = ",".join(node.controller_address for node in self.nodes)
-            # The key that the class sets for a single node must not stay beside it.
+            # This clears the static voter list that RunningBroker sets for a single node.
             return {
                 "controller.quorum.voters": "",
                 "controller.quorum.bootstrap.servers": addresses,
             }
         return {"controller.quorum.voters": ",".join(node.as_voter for node in self.nodes)}
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle
 
     def __enter__(self) -> Self:
         try:
@@ -85,14 +88,14 @@ class RunningCluster(AskedCluster):
             node.format_for(self.cluster_id, voters)
 
     def start(self, timeout_s: float = CLUSTER_TIMEOUT_S) -> None:
-        """Start what is not running and wait until every node lists every node."""
+        """Start the nodes that are not running, and wait until each node lists all nodes."""
         for node in self.nodes:
             if node.process is None:
                 node.spawn()
         self.wait_unfenced(timeout_s)
 
     def kill(self) -> None:
-        """SIGKILL for all at once."""
+        """Kill all nodes with SIGKILL at the same time."""
         for node in self.nodes:
             if node.process is not None:
                 node.process.kill()

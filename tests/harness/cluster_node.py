@@ -1,4 +1,4 @@
-"""One node of a cluster: minikafka or Apache Kafka, as it was last told, on its own directory."""
+"""A cluster node that runs minikafka or Apache Kafka as a child process."""
 
 import signal
 import subprocess
@@ -14,7 +14,7 @@ ANSWER_S = 3.0
 
 
 class Node(RunningBroker):
-    """One node of a cluster. `launcher` is put before its command, to run it elsewhere."""
+    """One node of a cluster. `launcher` is a command prefix, for example to enter a namespace."""
 
     def __init__(
         self,
@@ -31,7 +31,7 @@ class Node(RunningBroker):
 
     @property
     def answers(self) -> bool:
-        """Whether there is a process that could."""
+        """Whether the node's process is running and not paused."""
         return self.process is not None and not self.paused and self.process.poll() is None
 
     @property
@@ -43,7 +43,10 @@ class Node(RunningBroker):
         return f"{self.node_id}@{self.controller_address}"
 
     def format_for(self, cluster_id: str, voters: str | None, *options: str) -> None:
-        """Format by the software's own tool; `voters`: the first ones of a dynamic quorum."""
+        """Format the node with its software's storage tool.
+
+        `voters` lists the initial controllers of a dynamic quorum.
+        """
         arguments = ["format", "--cluster-id", cluster_id, "--config", str(self.properties_file)]
         arguments += options
         if voters is not None:
@@ -57,7 +60,7 @@ class Node(RunningBroker):
             raise BrokerDied(f"format: {done.stdout.decode()}{done.stderr.decode()}")
 
     def pause(self) -> None:
-        """SIGSTOP: it neither answers nor closes anything."""
+        """Send SIGSTOP. The node stops responding, but its connections stay open."""
         self.signal(signal.SIGSTOP)
         self.paused = True
 

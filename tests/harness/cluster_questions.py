@@ -1,4 +1,4 @@
-"""What a cluster is asked from outside, what is waited for, and what it is told."""
+"""Sends requests to a running cluster to inspect it, to change it and to wait for its state."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
@@ -44,7 +44,7 @@ Found = TypeVar("Found")
 
 
 class AskedCluster:
-    """The nodes, and questions to whichever of them answers."""
+    """The nodes of a cluster, with methods that send a request to any node that responds."""
 
     def __init__(self, nodes: Iterable[Node]) -> None:
         self.nodes = list(nodes)
@@ -128,13 +128,15 @@ class AskedCluster:
         return self.ask(request, 12, among)
 
     def partition(self, topic: str, index: int = 0) -> Any:
-        """What Metadata says of it; None while nobody knows of it."""
+        """Return the Metadata entry of a partition, or None if the responding node does not know
+        it.
+        """
         (described,) = self.metadata(topic).topics
         found = [each for each in described.partitions if each.partition_index == index]
         return found[0] if found else None
 
     def leader(self, topic: str, index: int = 0) -> Node:
-        """The node that leads it, as soon as one does."""
+        """Wait until the partition has a leader, and return that node."""
 
         def leading() -> Node | None:
             found = self.partition(topic, index)
@@ -143,7 +145,7 @@ class AskedCluster:
         return self.until(f"a leader of {topic}-{index}", leading)
 
     def quorum(self) -> Any:
-        """The answer to DescribeQuorum for the metadata partition; None while nobody leads."""
+        """Return the DescribeQuorum result for the metadata log, or None if there is no leader."""
         topic = DescribeQuorumRequestTopicData(
             topic_name="__cluster_metadata",
             partitions=[DescribeQuorumRequestPartitionData(partition_index=0)],
@@ -154,7 +156,7 @@ class AskedCluster:
         return answer.topics[0].partitions[0]
 
     def controller(self) -> Node:
-        """The active controller, as soon as there is one that runs."""
+        """Wait until the active controller is a running node, and return that node."""
 
         def leading() -> Node | None:
             found = self.quorum()
@@ -166,7 +168,7 @@ class AskedCluster:
         return self.until("an active controller", leading)
 
     def coordinator(self, key: str, *, of_transaction: bool = False) -> Node:
-        """The node that coordinates a group or a transactional id."""
+        """Return the node that coordinates a group or a transactional id."""
         request = FindCoordinatorRequest(key_type=int(of_transaction), coordinator_keys=[key])
 
         def coordinating() -> Node | None:
@@ -176,17 +178,17 @@ class AskedCluster:
 
         return self.until(f"a coordinator of {key}", coordinating)
 
-    # -- what is waited for -----------------------------------------------------------------------
+    # -- waiting
 
     def wait_unfenced(
         self, timeout_s: float = CLUSTER_TIMEOUT_S, among: Sequence[Node] = ()
     ) -> None:
-        """Until each of the nodes (all) lists each of them."""
+        """Wait until the nodes in `among`, by default all nodes, list each other as brokers."""
         nodes = among or self.nodes
         wanted = {node.node_id for node in nodes}
 
         def listed() -> bool:
-            # Not by Metadata, which lists a broker for some seconds after its end.
+            # Metadata is not used here, because it lists a broker for some seconds after it exits.
             answers = (self.ask(DescribeClusterRequest(), 0, [node]) for node in nodes)
             return all(wanted <= {each.broker_id for each in found.brokers} for found in answers)
 
@@ -258,7 +260,7 @@ class AskedCluster:
 
         self.until(f"the leaders of {topic} to serve", all_serve)
 
-    # -- what it is told --------------------------------------------------------------------------
+    # -- changing the cluster
 
     def create_topic(
         self,
@@ -268,7 +270,10 @@ class AskedCluster:
         configs: Mapping[str, str] | None = None,
         assignment: Sequence[Sequence[int]] = (),
     ) -> None:
-        """Create it and wait until all replicas are in sync; `assignment` places them by hand."""
+        """Create a topic, and wait until its replicas are in sync and its leaders serve it.
+
+        `assignment` lists the replicas of each partition explicitly.
+        """
         topic = CreatableTopic(
             name=name,
             num_partitions=-1 if assignment else partitions,
@@ -296,7 +301,7 @@ class AskedCluster:
         self.wait_for_leaders_to_serve(name)
 
     def elect_preferred(self, topic: str, partitions: int) -> None:
-        """Have the first replica of each partition lead it."""
+        """Request a preferred leader election for each partition of the topic."""
         places = TopicPartitions(topic=topic, partitions=list(range(partitions)))
         request = ElectLeadersRequest(election_type=0, topic_partitions=[places], timeout_ms=10_000)
         self.until("an election", lambda: self.ask(request, 2).error_code == 0)

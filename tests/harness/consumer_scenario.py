@@ -1,7 +1,7 @@
-"""Scenarios for the SDK's consumer, which wait for sessions, rebalances and silence.
+"""Runs scenarios for the SDK's consumer that involve session timeouts, rebalances and outages.
 
-They run against whole brokers in virtual time. With MINIKAFKA_INTEROP_TARGET=kafka those that need
-no faults run against Apache Kafka instead, in real time.
+The scenarios run against simulated brokers in virtual time. With MINIKAFKA_INTEROP_TARGET=kafka,
+those that inject no faults run against Apache Kafka in real time instead.
 """
 
 import asyncio
@@ -45,7 +45,10 @@ Body = Callable[..., Awaitable[None]]
 
 
 class World:
-    """A cluster, and a name for the scenario's topic and group. Closes the consumers it makes."""
+    """The cluster of one scenario. `name` is the name of both its topic and its group.
+
+    Consumers that are created here are closed when the scenario ends.
+    """
 
     def __init__(self, bootstrap: str, name: str, nodes: Sequence[BrokerNode] = ()) -> None:
         self.bootstrap = bootstrap
@@ -62,7 +65,7 @@ class World:
         assert not [name for name in left if name.startswith("minikafka-consumer")]
 
     async def create(self, partitions: int = 1, records: int = 0, topic: str = "") -> None:
-        """A topic with the values 0, 1, ... in each partition."""
+        """Create a topic, and write the values 0 to `records - 1` to each partition."""
         await self.admin.create_topic(NewTopic(topic or self.name, partitions))
         await self.write(*range(records), partitions=range(partitions), topic=topic)
 
@@ -92,7 +95,7 @@ class World:
         return len((await self.admin.describe_group(self.name)).members)
 
     async def cut_off(self, seconds: float) -> None:
-        """No client reaches any broker for a while."""
+        """Cut the network between the clients and all brokers for `seconds`."""
         network = self.nodes[0].loop.network
         for node in self.nodes:
             network.cut("client", node.machine.name)
@@ -102,7 +105,7 @@ class World:
 
 
 async def take(consumer: Consumer[Any, Any], count: int) -> list[int]:
-    """The next values, as numbers. The last record stays unfinished."""
+    """Return the next `count` values as integers. The last record is not marked as processed."""
     values = []
     async for record in consumer.records(30_000):
         values.append(int(record.value or 0))
@@ -114,7 +117,10 @@ async def take(consumer: Consumer[Any, Any], count: int) -> list[int]:
 def scenario(
     *, simulated: str | None = None, settings: Mapping[str, str] | None = None
 ) -> Callable[[Body], Callable[..., None]]:
-    """Make a test of `async def body(world, ...)`. `simulated` is a topology to do harm to."""
+    """Turn `async def body(world, ...)` into a test.
+
+    `simulated` names a simulated topology, for scenarios that inject faults.
+    """
 
     def decorate(body: Body) -> Callable[..., None]:
         @wraps(body)
@@ -128,7 +134,7 @@ def scenario(
 
         world, *others = inspect.signature(body).parameters.values()
         vars(test)["__signature__"] = inspect.Signature([world.replace(name="request"), *others])
-        del vars(test)["__wrapped__"]  # or pytest would take it for an async test
+        del vars(test)["__wrapped__"]  # Otherwise pytest would treat the test as async.
         return test
 
     return decorate

@@ -1,7 +1,7 @@
-"""What a broker holds, as a consumer sees it: every record with offset, timestamp and headers.
+"""Writes and reads records with confluent-kafka, including offsets, timestamps and headers.
 
-Two brokers that serve one directory one after the other must show the same contents. Written and
-read with confluent-kafka, which is transactional where the broker is.
+Tests use this to check that two brokers that serve the same directory in turn return the same
+records.
 """
 
 from collections.abc import Sequence
@@ -23,7 +23,7 @@ class Written(NamedTuple):
 
 
 class Shown(NamedTuple):
-    """A record as it was read; `timestamp` is (type, milliseconds)."""
+    """A consumed record. `timestamp` is a pair of the timestamp type and milliseconds."""
 
     partition: int
     offset: int
@@ -43,7 +43,10 @@ def produce(
     transactional_id: str | None = None,
     commit: bool = True,
 ) -> None:
-    """Write all idempotently, in one transaction if an id is given, and wait for every answer."""
+    """Produce the records idempotently and wait for all acknowledgements.
+
+    With a `transactional_id`, the records form one transaction, which `commit` commits or aborts.
+    """
     settings = {
         "bootstrap.servers": bootstrap,
         "compression.type": codec,
@@ -74,7 +77,7 @@ def produce(
                     on_delivery=delivered,
                 )
                 break
-            except BufferError:  # Its queue is full: serve delivery reports, then again.
+            except BufferError:  # The queue is full. Serve delivery reports and retry.
                 producer.poll(0.1)
     unsent = producer.flush(TIMEOUT_S)
     assert unsent == 0, f"{unsent} records were never acknowledged"
@@ -85,9 +88,9 @@ def produce(
 
 
 def read(bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = True) -> list[Shown]:
-    """All records of partitions 0 … n-1, from their starts to their ends.
+    """Read all records of the first `partitions` partitions.
 
-    `committed` reads as read_committed consumers do, up to the last stable offset.
+    With `committed`, read with isolation level read_committed, up to the last stable offset.
     """
     consumer = confluent_kafka.Consumer(
         {
@@ -97,8 +100,8 @@ def read(bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = T
             "check.crcs": True,
             "enable.partition.eof": True,
             "isolation.level": "read_committed" if committed else "read_uncommitted",
-            "fetch.wait.max.ms": 10,  # The end is known by a fetch that comes back empty.
-            # It rests a second whenever this many records wait to be consumed.
+            "fetch.wait.max.ms": 10,  # An empty fetch response marks the end.
+            # librdkafka pauses fetching for a second whenever this many records are queued.
             "queued.min.messages": 1_000_000,
         }
     )
@@ -143,7 +146,7 @@ def _shown(message: confluent_kafka.Message) -> Shown:
 
 
 def commit(bootstrap: str, group: str, topic: str, offset: int, metadata: str) -> None:
-    """Commit an offset of partition 0 for a group."""
+    """Commit a group's offset for partition 0."""
     consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": group})
     try:
         position = confluent_kafka.TopicPartition(topic, 0, offset, metadata)
@@ -155,7 +158,7 @@ def commit(bootstrap: str, group: str, topic: str, offset: int, metadata: str) -
 
 
 def committed(bootstrap: str, group: str, topic: str) -> tuple[int, str | None]:
-    """(offset, metadata) that a group has committed for partition 0."""
+    """Return the offset and metadata that a group has committed for partition 0."""
     consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": group})
     try:
         wanted = [confluent_kafka.TopicPartition(topic, 0)]

@@ -1,4 +1,4 @@
-"""One node's storage, quorum and controller on a real directory, without a network."""
+"""Runs one node's metadata storage, quorum and controller on a real directory, with no network."""
 
 from __future__ import annotations
 
@@ -31,8 +31,11 @@ from minikafka.server.settings.broker import BrokerSettings
 
 
 class GatedDisk(LocalDisk):
-    """A disk whose flushes wait until `let_flush` is set, or fail with `fault`, and that says to be
-    full while `is_full`."""
+    """A disk that tests can stall, fail or fill.
+
+    Flushes wait until `let_flush` is set, and raise `fault` if there is one. While `is_full` is
+    true, the disk reports no free space.
+    """
 
     __slots__ = ("fault", "flush_asked", "flushes", "is_full", "let_flush")
 
@@ -72,7 +75,7 @@ def node_settings(path: Path, **settings: str) -> BrokerSettings:
 
 
 class Node:
-    """The metadata half of a broker. `failures` are tasks that ended badly."""
+    """The controller side of a node. `failures` collects the exceptions of its background tasks."""
 
     def __init__(self, path: Path, **settings: str) -> None:
         self.random = Random(11)
@@ -124,12 +127,15 @@ class Node:
         await self.crash()
 
     async def crash(self) -> None:
-        """End without a word: what is in the files is what the next start finds."""
+        """Stop without a graceful shutdown.
+
+        The next start finds only what is already in the files.
+        """
         await self.scope.close()
         self.disk.close()
 
     async def register(self, previous_epoch: int = -1) -> int:
-        """Register the broker and unfence it; its epoch."""
+        """Register and unfence broker 1, and return its broker epoch."""
         response: Any = await self.host.handle(
             broker_registration.BrokerRegistrationRequest(
                 broker_id=1,
@@ -178,7 +184,10 @@ MakeNode = Callable[..., Awaitable[Node]]
 
 @pytest.fixture
 async def make_node(tmp_path: Path) -> AsyncIterator[MakeNode]:
-    """Starts nodes on one directory, one after another; those still running are ended."""
+    """A function that starts a node on the test's directory.
+
+    All nodes are stopped after the test.
+    """
     async with AsyncExitStack() as stack:
 
         async def make(**settings: str) -> Node:

@@ -1,11 +1,12 @@
-"""A controller and the brokers that it sees, each with a view of the metadata that may be old.
+"""A real controller with model brokers, each of which has a possibly stale view of the metadata.
 
-Brokers are processes that register, send heartbeats, report their ISRs and die; replicas are lists
-of records, as far as they are needed to say what an election has lost. Nothing here is a network:
-a request is decided at once, and a broker knows of it when it applies the metadata.
+The model brokers register, send heartbeats, report ISR changes and crash. A replica is a list of
+records, which is enough to detect whether an election has lost data. There is no network: the
+controller decides each request immediately, and a broker learns the result when it applies the
+metadata.
 
-What is acknowledged was replicated to everybody whom the leader holds for in sync, each of whom
-follows that leader in that epoch, and these were at least `min.insync.replicas`.
+A record counts as acknowledged when every member of the leader's ISR has replicated it in the
+leader's epoch, and that ISR has at least `min.insync.replicas` members.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ HEARTBEAT_MS: Final = 2_000
 
 
 class Broker:
-    """One broker: its disk (`logs`, how much of them is flushed) and its process, if it runs."""
+    """A model broker: its logs, how much of each is flushed, and the state of its process."""
 
     def __init__(self, broker_id: int) -> None:
         self.broker_id = broker_id
@@ -61,14 +62,18 @@ class Broker:
         self.stopping = False
         self.epoch = -1
         self.clean_epoch = -1
-        """What a stop in good order leaves on disk for the next process."""
+        """The broker epoch that a clean shutdown leaves on disk for the next process."""
         self.logs: dict[str, list[int]] = {}
         self.flushed: dict[str, int] = {}
         self.view: dict[str, PartitionImage] = {}
-        """The partitions (of one-partition topics) as it has applied them."""
+        """The state of each topic's only partition, as of the metadata that this broker has
+        applied.
+        """
         self.applied = -1
         self.fetched: dict[tuple[str, int], tuple[int, int, int]] = {}
-        """Of each follower the leader epoch, the end and the broker epoch of its last fetch."""
+        """For each topic and follower: the leader epoch, log end and broker epoch of its last
+        fetch.
+        """
 
     def leads(self, topic: str) -> bool:
         return topic in self.view and self.view[topic].leader == self.broker_id
@@ -78,9 +83,10 @@ class Broker:
 
 
 class ControllerWorld:
-    """Drives one active controller; every topic has one partition.
+    """Drives one active controller. Every topic has one partition.
 
-    `batches` are what it wrote, `acknowledged` the records of each topic that must not be lost.
+    `batches` holds the metadata records that the controller has written. `acknowledged` holds the
+    records of each topic that must not be lost.
     """
 
     def __init__(
@@ -123,7 +129,9 @@ class ControllerWorld:
         return self.image.topics[topic].partitions[0]
 
     def ask(self, request: Message) -> Any:
-        """The controller's response, with what it has decided in the log."""
+        """Let the controller decide a request, append the resulting records, and return the
+        response.
+        """
         context = ControllerRequestContext(request.versions[1], self.now_ms)
         return self.take(self.controller.decide(request, context))
 
@@ -138,10 +146,10 @@ class ControllerWorld:
             )
         return decision.response
 
-    # -- brokers ----------------------------------------------------------------------------------
+    # -- brokers
 
     def start(self, broker_id: int) -> bool:
-        """Start its process; False if its former one still has a session."""
+        """Start and register a broker. Return False if its previous process still has a session."""
         broker = self.brokers[broker_id]
         if broker.alive:
             return True
@@ -173,7 +181,7 @@ class ControllerWorld:
         return True
 
     def kill(self, broker_id: int, *, power: bool = False) -> None:
-        """Its process is gone without a word; with the power, what it had not flushed."""
+        """Kill a broker. With `power`, it also loses the records that it has not flushed."""
         broker = self.brokers[broker_id]
         broker.alive = False
         broker.view = {}
@@ -182,7 +190,7 @@ class ControllerWorld:
                 del log[broker.flushed.get(topic, 0) :]
 
     def stop(self, broker_id: int) -> bool:
-        """One step of a controlled shutdown; True when it has stopped."""
+        """Perform one step of a controlled shutdown. Return True once the broker has stopped."""
         broker = self.brokers[broker_id]
         broker.stopping = True
         if not broker.alive or not self.heartbeat(broker_id).should_shut_down:
@@ -194,7 +202,7 @@ class ControllerWorld:
         return True
 
     def apply(self, broker_id: int) -> None:
-        """It takes in the metadata up to now."""
+        """Bring a broker's view of the metadata up to date."""
         broker = self.brokers[broker_id]
         broker.applied = self.image.offset
         broker.view = {
@@ -217,22 +225,25 @@ class ControllerWorld:
         return response
 
     def refused(self, broker_id: int) -> None:
-        """Somebody has seen that nobody listens where this broker did."""
+        """Fence a dead broker, as the controller does when a connection to it is refused."""
         broker = self.brokers[broker_id]
         if not broker.alive and broker_id in self.image.brokers:
             epoch = self.image.brokers[broker_id].epoch
             self.take(self.controller.fence_dead_broker(broker_id, epoch))
 
     def pass_time(self, ms: int) -> None:
-        """Time passes, without heartbeats."""
+        """Advance the clock without sending heartbeats, and run the controller's periodic tasks."""
         self.now_ms += ms
         while self.take(self.controller.run_periodic_tasks(self.now_ms, has_other_nodes=False)):
             pass
 
-    # -- data -------------------------------------------------------------------------------------
+    # -- data
 
     def produce(self, topic: str) -> bool:
-        """Write a record to whoever believes to lead; whether it was acknowledged (acks=all)."""
+        """Produce with acks=all to every broker that considers itself the leader.
+
+        Return whether a record was acknowledged.
+        """
         acknowledged = False
         for leader in self.brokers.values():
             if not leader.alive or not leader.leads(topic):
@@ -249,7 +260,7 @@ class ControllerWorld:
         return acknowledged
 
     def fetch(self, topic: str, broker_id: int, leader: Broker) -> bool:
-        """One replica takes over the leader's log; whether it follows it at all."""
+        """Copy the leader's log to a follower. Return False if the follower does not follow it."""
         follower = self.brokers[broker_id]
         if follower is leader:
             return True
@@ -266,7 +277,9 @@ class ControllerWorld:
         return True
 
     def caught_up(self, topic: str, leader: Broker) -> list[int]:
-        """The followers whose last fetch was at the end of the leader's log, in its epoch."""
+        """Return the followers whose last fetch reached the leader's log end in its
+        current epoch.
+        """
         place = (leader.view[topic].leader_epoch, len(leader.log(topic)))
         return [
             follower
@@ -279,9 +292,9 @@ class ControllerWorld:
         broker.flushed = {topic: len(log) for topic, log in broker.logs.items()}
 
     def report(self, topic: str, leader_id: int, isr: Sequence[int]) -> int:
-        """A leader reports who is in sync, by its own view; the answer's code.
+        """Send an AlterPartition request based on the leader's own view, and return the error code.
 
-        It names the epochs of the processes that have fetched from it, as far as it knows.
+        The request carries the broker epochs that the leader has seen in its followers' fetches.
         """
         leader = self.brokers[leader_id]
         view = leader.view[topic]
@@ -306,8 +319,9 @@ class ControllerWorld:
         response = self.ask(request)
         answer = response.topics[0].partitions[0]
         if answer.error_code == ErrorCode.NEW_LEADER_ELECTED:
-            # Done, and somebody else leads now. Until it has applied that, it waits for everybody
-            # whom it has proposed, the new leader among them, who follows it no more.
+            # The change succeeded, and another broker now leads. Until the old leader applies that,
+            # it waits for every replica that it proposed. These include the new leader, which no
+            # longer follows it.
             fields = view._asdict()
             fields["isr"] = list(dict.fromkeys([*view.isr, *isr]))
             leader.view[topic] = PartitionImage(**fields)
@@ -322,10 +336,13 @@ class ControllerWorld:
             leader.view[topic] = PartitionImage(**fields)
         return int(answer.error_code)
 
-    # -- administrators ---------------------------------------------------------------------------
+    # -- admin operations
 
     def create(self, topic: str, replicas: Sequence[int]) -> str | None:
-        """A topic of one partition; the text of a refusal."""
+        """Create a topic with one partition.
+
+        Return the error message if the request is rejected.
+        """
         asked = CreatableTopic(
             name=topic,
             num_partitions=-1,
@@ -337,7 +354,9 @@ class ControllerWorld:
         return message
 
     def reassign(self, topic: str, replicas: Sequence[int] | None) -> str | None:
-        """Begin a reassignment, or cancel it; the name of an error."""
+        """Start a reassignment, or cancel it if `replicas` is None. Return the error's name, if
+        any.
+        """
         messages = alter_partition_reassignments
         asked = messages.ReassignablePartition(
             partition_index=0, replicas=None if replicas is None else list(replicas)
@@ -349,17 +368,20 @@ class ControllerWorld:
         return _name(response.responses[0].partitions[0].error_code)
 
     def elect(self, topic: str, kind: int) -> str | None:
-        """ElectLeaders, 0 preferred, 1 unclean; the name of an error."""
+        """Send ElectLeaders (`kind` 0 is preferred, 1 is unclean).
+
+        Return the error's name, if any.
+        """
         request = ElectLeadersRequest(
             election_type=kind, topic_partitions=[TopicPartitions(topic=topic, partitions=[0])]
         )
         response = self.ask(request)
         return _name(response.replica_election_results[0].partition_result[0].error_code)
 
-    # -- what must hold ---------------------------------------------------------------------------
+    # -- invariants
 
     def replayed(self) -> MetadataImage:
-        """An image made from the log alone."""
+        """Build a metadata image by replaying the log from the beginning."""
         loader = MetadataLoader(MetadataImage())
         for batch in self.batches:
             last_offset = loader.image.offset + len(batch)
@@ -367,7 +389,9 @@ class ControllerWorld:
         return loader.image
 
     def lost(self, topic: str) -> list[int]:
-        """Acknowledged records that the present leader does not have, if it runs."""
+        """Return the acknowledged records that the current leader lacks, if that leader
+        is running.
+        """
         leader_id = self.partition(topic).leader
         if leader_id == NO_LEADER:
             return []
@@ -379,7 +403,7 @@ class ControllerWorld:
 
 
 def _common(one: Sequence[int], other: Sequence[int]) -> int:
-    """How many records both begin with."""
+    """Return the length of the common prefix of two logs."""
     count = 0
     for mine, theirs in zip(one, other, strict=False):
         if mine != theirs:

@@ -1,12 +1,13 @@
-"""Real text: every text file of the running Python's standard library, line by line.
+"""Real text as test data: every line of every text file in Python's standard library.
 
-What counts, decided once so that nothing is left out in silence:
-- a text file is a regular file below the library's directory without a NUL byte in it; its encoding
-  does not matter, lines are bytes (some twenty files of the library's own tests are not UTF-8);
-- site-packages and __pycache__ are not the library;
-- a line ends at a line feed and at nothing else: a carriage return before it is part of the line;
-- empty lines are records with an empty value; a file that ends in a line feed has no line after it;
-- no line is too long: the longest have some thousand bytes, far below a batch.
+The rules are explicit, so that nothing is omitted silently:
+
+- A text file is a regular file without a NUL byte. Lines are bytes, so the encoding does not
+  matter. About twenty files in the library's own tests are not UTF-8.
+- site-packages and __pycache__ are excluded.
+- Only a line feed ends a line. A carriage return before it is part of the line.
+- An empty line is a record with an empty value. A final line feed does not start another line.
+- There is no length limit. The longest lines have a few thousand bytes and fit into a batch.
 """
 
 import sysconfig
@@ -17,7 +18,7 @@ from harness.clients import Keyed
 
 
 def text_files() -> Iterator[tuple[bytes, bytes]]:
-    """Relative name and content of each text file, in the order of their names."""
+    """Yield the relative name and the content of each text file, sorted by name."""
     root = Path(sysconfig.get_path("stdlib"))
     for path in sorted(root.rglob("*")):
         parts = path.relative_to(root).parts
@@ -28,7 +29,7 @@ def text_files() -> Iterator[tuple[bytes, bytes]]:
 
 
 def lines() -> list[Keyed]:
-    """All lines of all text files: the key is the file's name, the value the line."""
+    """Return one record per line. The key is the file's name, and the value is the line."""
     return [
         Keyed(name, line)
         for name, content in text_files()

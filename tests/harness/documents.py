@@ -1,4 +1,4 @@
-"""The examples, commands and tables of a page of the manual."""
+"""Extracts examples, commands and tables from the pages in docs/."""
 
 import re
 import sys
@@ -8,20 +8,20 @@ from harness.broker import PROJECT
 
 
 def examples(page: str) -> str:
-    """All code blocks of a page below docs/, as one module's source."""
+    """Return the Python code blocks of a page in docs/, joined into the source of one module."""
     text = (PROJECT / "docs" / page).read_text()
     return "\n".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL))
 
 
 def load_examples(page: str) -> ModuleType:
-    """The module that the examples of a page make up."""
+    """Execute the Python examples of a page, and return them as a module."""
     module = sys.modules[page] = ModuleType(page)
     exec(compile(examples(page), page, "exec"), vars(module))
     return module
 
 
 def table_rows(page: str, heading: str) -> list[list[str]]:
-    """The cells of the table under a second-level heading, without backticks and header."""
+    """Return the rows of the table under a second-level heading, without header and backticks."""
     section = _section(page, heading)
     lines = [line for line in section.replace("`", "").splitlines() if line.startswith("|")]
     assert len(lines) > 2, f"{page} has no table under {heading}"
@@ -29,7 +29,7 @@ def table_rows(page: str, heading: str) -> list[list[str]]:
 
 
 def shell_blocks(page: str, heading: str) -> list[str]:
-    """The blocks of commands under a second-level heading."""
+    """Return the bash code blocks under a second-level heading."""
     return re.findall(r"```bash\n(.*?)```", _section(page, heading), re.DOTALL)
 
 

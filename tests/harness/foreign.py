@@ -1,7 +1,7 @@
-"""`python -m harness.foreign`: install what the interop suite needs from outside Python.
+"""Installs the non-Python software that the interop tests need: `python -m harness.foreign`.
 
-kcat, Java, Go and Node come from the system's packages (apt, as root) unless they are there; Apache
-Kafka's jars through Maven, Go's modules and Node's packages through their own tools, as locked.
+kcat, Java, Go and Node are installed with apt if they are missing, which needs root. Maven
+downloads Apache Kafka. Go and npm download their dependencies at the locked versions.
 """
 
 import os
@@ -24,7 +24,7 @@ _PACKAGES = {
 
 
 def missing_packages() -> list[str]:
-    """Debian packages of the programs that are not on the path."""
+    """Return the Debian packages of the required programs that are not on PATH."""
     needed = _PACKAGES.keys() - (
         {"mvn"} if apache.installed() and registry.HOME.exists() else set()
     )
@@ -32,7 +32,7 @@ def missing_packages() -> list[str]:
 
 
 def install_packages(packages: list[str]) -> None:
-    """Debian's. Raises RuntimeError without apt or root, CalledProcessError."""
+    """Install Debian packages. Raises RuntimeError without apt or root."""
     if shutil.which("apt-get") is None or os.geteuid() != 0:
         raise RuntimeError(f"please install: {' '.join(packages)}")
     environment = os.environ | {"DEBIAN_FRONTEND": "noninteractive"}
@@ -42,7 +42,7 @@ def install_packages(packages: list[str]) -> None:
 
 
 def install() -> None:
-    """Bring everything here. Raises RuntimeError or CalledProcessError when that is impossible."""
+    """Install everything. Raises RuntimeError or CalledProcessError on failure."""
     if packages := missing_packages():
         install_packages(packages)
     apache.install()

@@ -1,4 +1,4 @@
-"""The Go clients franz-go and sarama: a program of ours, built with the modules of its go.sum."""
+"""Builds and runs the Go test program that uses the clients franz-go and sarama."""
 
 import shutil
 import subprocess
@@ -10,9 +10,9 @@ PROGRAM = PROJECT / "build/interop/go-member"
 
 
 def install() -> None:
-    """Build it; Go fetches the modules and does nothing when nothing has changed.
+    """Build the program. Go downloads the modules, and skips the build if nothing has changed.
 
-    Raises RuntimeError without Go, CalledProcessError when it is too old for go.mod.
+    Raises RuntimeError if Go is missing, and CalledProcessError if it is too old for go.mod.
     """
     compiler = shutil.which("go")
     if compiler is None:

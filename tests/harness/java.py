@@ -1,6 +1,6 @@
-"""Kafka's console producer and consumer as the last implementation of `harness.clients.Client`.
+"""Runs Kafka's command-line tools, and wraps its console producer and consumer as a `Client`.
 
-Both speak text lines: keys and values here hold no tab and no line feed.
+The console tools exchange lines of text, so keys and values must not contain tabs or line feeds.
 """
 
 import atexit
@@ -17,14 +17,15 @@ from harness.wire import Wire
 
 _LINE = re.compile(rb"Partition:(\d+)\tOffset:(\d+)\t([^\t]*)\t(.*)")
 
-# Not "Non-consecutive offsets": the tool says that of every segment that does not begin at 0.
+# "Non-consecutive offsets" is not listed, because the tool prints it for every segment that does
+# not start at offset 0.
 _COMPLAINTS = re.compile(
     r"isvalid: false|mismatch|out of order|corrupt|exception|unexpected|larger "
     r"than|could not|failed|error",
     re.IGNORECASE,
 )
 
-# These read no input and leave no thread or shutdown hook behind, so one JVM can run them all.
+# These tools read no input and leave no thread or shutdown hook behind, so they can share a JVM.
 _HOSTED = frozenset(
     f"kafka-{name}"
     for name in (
@@ -44,7 +45,7 @@ def _host() -> ToolHost:
 
 
 def tool(name: str, *arguments: str, stdin: bytes = b"") -> str:
-    """Run a tool that must succeed; returns what it printed."""
+    """Run a tool, assert that it succeeds, and return its output."""
     if name in _HOSTED:
         code, printed = _host().run(apache.TOOLS[name], *arguments)
         assert code == 0, printed
@@ -55,16 +56,16 @@ def tool(name: str, *arguments: str, stdin: bytes = b"") -> str:
 
 
 def refused(name: str, *arguments: str) -> str:
-    """Run a tool that must fail; returns all it said."""
+    """Run a tool, assert that it fails, and return its standard output and standard error."""
     done = apache.run_tool(name, *arguments)
     assert done.returncode != 0, _all_output(done)
     return _all_output(done)
 
 
 def dump_log(*arguments: str, files: Sequence[Path]) -> str:
-    """What kafka-dump-log says of the files; it must find nothing wrong with them."""
+    """Run kafka-dump-log on the files, assert that it reports no problem, and return its output."""
     said = tool("kafka-dump-log", *arguments, "--files", ",".join(map(str, files)))
-    # Paths and payloads may hold any word.
+    # Paths and payloads are excluded, because they may contain any word.
     verdicts = "\n".join(line for line in said.splitlines() if "payload:" not in line)
     complaint = _COMPLAINTS.search(re.sub(r"/\S+", "", verdicts))
     assert complaint is None, f"{complaint[0]}: {said[-3000:]}"

@@ -1,6 +1,6 @@
-"""Our Java programs over Kafka's own jars: a group member, and a host that keeps the tools warm.
+"""Compiles and runs the Java test programs, which use Apache Kafka's jars.
 
-`ToolHost` spares each question the second and a half in which a JVM starts.
+`ToolHost` runs many tool commands in one JVM, which saves about 1.5 s of startup per command.
 """
 
 import shutil
@@ -19,7 +19,7 @@ _END = "\f"
 
 
 def install() -> None:
-    """Compile what has changed. Raises RuntimeError without a Java compiler."""
+    """Compile the programs if a source has changed. Raises RuntimeError if javac is missing."""
     compiler = shutil.which("javac")
     if compiler is None:
         raise RuntimeError("javac is needed to compile the Java programs")
@@ -34,8 +34,8 @@ def install() -> None:
 
 
 def archive_classes() -> None:
-    """Save the classes that producer, consumer and admin client load: a tool then starts in half
-    the time (class data sharing).
+    """Create a class data sharing archive of Kafka's clients, which halves a tool's
+    startup time.
     """
     if apache.CLASS_ARCHIVE.exists():
         return
@@ -44,7 +44,7 @@ def archive_classes() -> None:
         arguments = ["--bootstrap-server", broker.bootstrap, "--topic", "training"]
         arguments += ["--num-records", "1", "--record-size", "1", "--producer-acks", "all"]
         line = apache.command(apache.TOOLS["kafka-e2e-latency"], arguments, flags)
-        # A JVM that cannot archive runs the tools all the same.
+        # A failure is ignored, because the tools also run without the archive.
         subprocess.run(line, capture_output=True, check=False)
 
 
@@ -54,7 +54,7 @@ def command(main_class: str, *arguments: str) -> list[str]:
 
 
 class ToolHost:
-    """One JVM that runs Kafka's tools for many questions, one at a time."""
+    """A JVM that runs Kafka's tools on request, one command at a time."""
 
     def __init__(self) -> None:
         self._asking = threading.Lock()
@@ -70,7 +70,7 @@ class ToolHost:
         self._process.communicate()
 
     def run(self, main_class: str, *arguments: str) -> tuple[int, str]:
-        """The exit code, and what the tool prints, its complaints included."""
+        """Run a tool, and return its exit status and its output, including error messages."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         with self._asking:
@@ -84,14 +84,14 @@ class ToolHost:
 
 
 class GroupTool(ToolHost):
-    """kafka-consumer-groups in one JVM."""
+    """Runs kafka-consumer-groups commands in one JVM."""
 
     def ask(self, bootstrap: str, *arguments: str) -> str:
-        """What the tool prints."""
+        """Run kafka-consumer-groups and return its output."""
         where = ("--bootstrap-server", bootstrap)
         return self.run(apache.TOOLS["kafka-consumer-groups"], *where, *arguments)[1]
 
     def remove(self, bootstrap: str, group: str, *instances: str) -> None:
-        """Take static members out of a group, by the admin client."""
+        """Remove static members from a group with the Java admin client."""
         _, printed = self.run("RemoveMembers", bootstrap, group, *instances)
         assert printed == "", printed

@@ -1,12 +1,12 @@
-"""What members of a group have processed and committed, and whether it adds up to the whole log.
+"""Checks that the members of a group have together processed and committed each record once.
 
-A member keeps a journal, a file that outlives it. From the journals of all members `Span`s are
-made: runs of consecutive offsets of one partition that one member processed under one assignment.
-Up to where it committed, a span is done; what comes after is its *tail*, processed and not
-committed, which is delivered to somebody again.
+Each member writes a journal, a file that survives the member's death. The journals are split into
+spans: runs of consecutive offsets of one partition that one member processed under one assignment.
+A span is complete up to the offset that the member committed. The records after that offset were
+processed but not committed, so they are delivered again.
 
-`tiles` puts the done parts of one partition together: each begins exactly where the one before it
-ends. Nothing else is allowed, so a commit that was lost, or one that was never made, is found.
+`tiles` joins the committed parts of a partition, and requires each part to start exactly where the
+previous one ends. This detects both a lost commit and a commit that no member made.
 """
 
 from __future__ import annotations
@@ -26,15 +26,16 @@ _KINDS = {b"a": ASSIGNED, b"t": ATTEMPT, b"c": COMMITTED, b"x": REFUSED}
 
 
 def checksum(key: bytes, value: bytes) -> int:
-    """What is noted of a record's content."""
+    """Return the checksum that stands for a record's key and value in a journal."""
     return crc32(value, crc32(key))
 
 
 class Event(NamedTuple):
-    """One thing that happened to a member.
+    """One entry of a member's journal.
 
-    RECORDS: `checksums` of consecutive records of `partition` from `offset` on; ATTEMPT, COMMITTED:
-    `offsets`, the next one to read by partition; ASSIGNED; REFUSED, which answers an attempt.
+    - RECORDS has the `checksums` of consecutive records of `partition`, starting at `offset`.
+    - ATTEMPT and COMMITTED have `offsets`, the next offset to read in each partition.
+    - REFUSED means that the last commit attempt failed. ASSIGNED marks a new assignment.
     """
 
     kind: str
@@ -45,19 +46,19 @@ class Event(NamedTuple):
 
 
 class Journal:
-    """The writing side. What is not in the file before a commit is attempted was not processed."""
+    """Writes a journal. A record counts as processed only if it is written before the commit."""
 
     def __init__(self, path: str) -> None:
-        self._file = Path(path).open("ab", buffering=0)  # noqa: SIM115  # open while it lives
+        self._file = Path(path).open("ab", buffering=0)  # noqa: SIM115  # never closed
         self.pending: dict[int, int] = {}
-        """The next offset of each partition with records that are processed and not committed."""
+        """The next offset of each partition that has processed but uncommitted records."""
 
     def assigned(self) -> None:
         self.pending.clear()
         self._file.write(b"a\n")
 
     def process(self, records: Iterable[tuple[int, int, bytes, bytes]]) -> None:
-        """Take records of (partition, offset, key, value)."""
+        """Journal the given records, which are tuples of partition, offset, key and value."""
         runs: list[tuple[int, int, array[int]]] = []
         running: dict[int, array[int]] = {}
         for partition, offset, key, value in records:
@@ -78,7 +79,7 @@ class Journal:
         self.pending.clear()
 
     def refused(self) -> None:
-        """The member lost its partitions before it could commit."""
+        """Record that the member lost its partitions before it could commit."""
         self.pending.clear()
         self._file.write(b"x\n")
 
@@ -87,7 +88,7 @@ class Journal:
 
 
 def read_journal(path: Path) -> Iterator[Event]:
-    """The events of a `Journal`; what its writer was about to write when it died is left out."""
+    """Yield the events of a journal file. An incomplete last entry is ignored."""
     content = path.read_bytes()
     position = 0
     while (head := _HEAD.match(content, position)) is not None:
@@ -108,14 +109,14 @@ def read_journal(path: Path) -> Iterator[Event]:
 
 
 def as_text(decoded: str) -> bytes:
-    """What is left of a decoded value without the characters that replace what is no UTF-8."""
+    """Encode a decoded value again, without the replacement characters for invalid UTF-8."""
     return decoded.replace("\ufffd", "").encode()
 
 
 def read_verifiable(path: Path) -> Iterator[Event]:
-    """The events that kafka-verifiable-consumer --verbose has printed.
+    """Yield the events that `kafka-verifiable-consumer --verbose` has printed.
 
-    Checksums are of what is left by `as_text`, for it decodes keys and values.
+    That tool decodes keys and values, so the checksums cover the result of `as_text`.
     """
     with path.open("rb") as lines:
         told_lines = (line for line in lines if line.startswith(b"{") and line.endswith(b"}\n"))
@@ -135,10 +136,10 @@ def read_verifiable(path: Path) -> Iterator[Event]:
 
 
 class Span:
-    """Records of one partition from `start` on, processed by one member under one assignment.
+    """Consecutive records of one partition that one member processed under one assignment.
 
-    `committed` is where it is known to have committed (at least `start`), `attempted` where it may
-    have: the answer to its last commit never came.
+    `committed` is the last confirmed commit, or `start` if there was none. `attempted` is the
+    offset of a final commit whose response never arrived.
     """
 
     def __init__(self, member: str, partition: int, start: int) -> None:
@@ -159,7 +160,7 @@ class Span:
 
 
 def spans(member: str, events: Iterable[Event]) -> list[Span]:
-    """The spans of one member's journal, in the order in which they began."""
+    """Return the spans of one member's journal, in the order in which they started."""
     found: list[Span] = []
     running: dict[int, Span] = {}
     for event in events:
@@ -179,7 +180,7 @@ def spans(member: str, events: Iterable[Event]) -> list[Span]:
 
 def _commit(span: Span | None, kind: str, offset: int) -> None:
     if span is None:
-        return  # A commit of where it began, before it has read anything.
+        return  # The member committed its starting position before it read anything.
     assert offset <= span.end, f"{span} commits {offset}, which it has not processed"
     if kind == ATTEMPT:
         span.attempted = offset
@@ -188,13 +189,14 @@ def _commit(span: Span | None, kind: str, offset: int) -> None:
 
 
 class TilingError(AssertionError):
-    """The committed parts of a partition overlap, leave a gap, or do not reach its end."""
+    """The committed parts of a partition overlap, leave a gap, or do not reach the end offset."""
 
 
 def tiles(of_partition: Iterable[Span], end_offset: int) -> array[int]:
-    """Every record once, by the committed parts of the spans; raises TilingError.
+    """Join the committed parts of the spans, and return the checksum of every record.
 
-    A commit whose answer its member did not live to see has happened if somebody went on from it.
+    An unconfirmed commit counts as successful if another span starts at its offset. Raises
+    TilingError unless each record was committed exactly once.
     """
     by_start: dict[int, list[Span]] = {}
     for span in of_partition:
@@ -220,7 +222,7 @@ def tiles(of_partition: Iterable[Span], end_offset: int) -> array[int]:
 
 
 def _went_on(span: Span, by_start: Mapping[int, object], end_offset: int) -> bool:
-    """Whether the commit that was not answered has happened: somebody began right there."""
+    """Return whether the span's unconfirmed commit succeeded, as shown by a span starting there."""
     unknown = span.attempted
     return unknown is not None and (unknown in by_start or unknown == end_offset)
 

@@ -1,7 +1,7 @@
-"""A group member that keeps a journal: `LIBRARY BOOTSTRAP GROUP TOPIC PATH` are its arguments.
+"""A group member that writes a journal. The arguments are `LIBRARY BOOTSTRAP GROUP TOPIC PATH`.
 
-It processes records in batches: each is written to the journal, then committed synchronously,
-before the next one and before it gives partitions back. SIGTERM makes it leave in good order.
+The member writes each batch of records to the journal and then commits it synchronously, before it
+polls again or gives up partitions. SIGTERM makes it leave the group gracefully.
 """
 
 import asyncio
@@ -86,11 +86,11 @@ def run_confluent(
 def run_kafka_python(
     bootstrap: str, group: str, topic: str, journal: Journal, stopped: threading.Event
 ) -> None:
-    import kafka  # type: ignore[import-untyped]  # has none
+    import kafka  # type: ignore[import-untyped]  # no type stubs
 
     class Listener(kafka.ConsumerRebalanceListener):  # type: ignore[misc]  # untyped
         def on_partitions_revoked(self, revoked: object) -> None:
-            """Everything polled is committed by now."""
+            """Do nothing, because all polled records are already committed."""
 
         def on_partitions_assigned(self, assigned: object) -> None:
             journal.assigned()
@@ -107,8 +107,8 @@ def run_kafka_python(
     consumer.subscribe([topic], listener=Listener())
     fenced = (kafka.errors.CommitFailedError, kafka.errors.RebalanceInProgressError)
     while not stopped.is_set():
-        # A short poll may end within a rebalance, and 3.0 forgets some that it has not seen to the
-        # end: those it began because metadata had changed.
+        # A short poll can end during a rebalance. kafka-python 3.0 then forgets the rebalance if a
+        # metadata change had started it.
         journal.process(_flat(consumer.poll(1000)))
         while journal.pending:
             journal.attempt()
@@ -129,9 +129,9 @@ def run_kafka_python(
 async def run_aiokafka(
     bootstrap: str, group: str, topic: str, journal: Journal, stopped: threading.Event
 ) -> None:
-    import aiokafka  # type: ignore[import-untyped]  # has none
+    import aiokafka  # type: ignore[import-untyped]  # no type stubs
 
-    # A rebalance happens in another task; it has to wait until the batch in hand is committed.
+    # Rebalances run in another task, which must wait until the current batch is committed.
     working = asyncio.Lock()
 
     class Listener(aiokafka.ConsumerRebalanceListener):  # type: ignore[misc]  # untyped

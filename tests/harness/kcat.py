@@ -1,4 +1,4 @@
-"""kcat, the command line of librdkafka: keyed lines in, length-framed records out."""
+"""Produces and consumes records with kcat, the command-line client of librdkafka."""
 
 import re
 import shutil
@@ -10,16 +10,16 @@ from pathlib import Path
 
 from harness.clients import Keyed, Stored
 
-# Never part of a key here; kcat splits at its first occurrence, so a value may hold it.
+# Keys never contain this byte. Values may, because kcat splits at its first occurrence.
 KEY_DELIMITER = b"\x01"
-# Says how long key and value are before showing them, so that any byte may be inside.
+# The lengths precede the key and the value, so both may contain any byte.
 _OUTPUT = "%p %o %K %S\n%k%s\n"
 _FLUSH_TIMEOUT_S = 240
 _HEAD = re.compile(rb"(\d+) (\d+) (-?\d+) (-?\d+)\n")
 
 
 def executable() -> str:
-    """The program's path. Raises RuntimeError when it is not installed."""
+    """Return the path of kcat. Raises RuntimeError if it is not installed."""
     path = shutil.which("kcat") or shutil.which("kafkacat")
     if path is None:
         raise RuntimeError("kcat is not installed (Debian: apt-get install kcat)")
@@ -27,9 +27,10 @@ def executable() -> str:
 
 
 def producer_command(bootstrap: str, topic: str, *properties: str) -> list[str]:
-    """kcat reading `key \\x01 value \\n` from standard input until it ends.
+    r"""Return a kcat command that produces the lines `key \x01 value` of its standard input.
 
-    It carries on when brokers are down (-E) and exits 0 only if every record was delivered.
+    kcat keeps running while brokers are down (-E), and exits with status 0 only if every record was
+    delivered.
     """
     command = [executable(), "-P", "-E", "-b", bootstrap, "-t", topic, "-K", "\\x01"]
     for each in ("enable.idempotence=true", *properties):
@@ -38,7 +39,7 @@ def producer_command(bootstrap: str, topic: str, *properties: str) -> list[str]:
 
 
 def encode(records: Sequence[Keyed]) -> bytes:
-    """Input lines for `producer_command`."""
+    """Encode records as input for `producer_command`."""
     lines = bytearray()
     for key, value in records:
         assert key is not None
@@ -50,9 +51,9 @@ def encode(records: Sequence[Keyed]) -> bytes:
 
 
 class Feeder:
-    """kcat as a producer whose input comes in portions, so that it cannot be done too early.
+    """A kcat producer that gets its input in portions, so that it cannot finish too early.
 
-    Portions are written by a thread: kcat stops reading when its queue is full.
+    A thread writes the portions, because kcat stops reading while its queue is full.
     """
 
     def __init__(self, bootstrap: str, topic: str, errors: Path) -> None:
@@ -66,7 +67,7 @@ class Feeder:
         self.writer.submit(self.kcat.stdin.write, encode(lines))
 
     def finish(self) -> None:
-        """End of input; kcat exits 0 only when all of it was delivered."""
+        """Close the input, and assert that kcat has delivered every record."""
         assert self.kcat.stdin is not None
         self.writer.submit(self.kcat.stdin.close)
         code = self.kcat.wait(_FLUSH_TIMEOUT_S)
@@ -74,7 +75,7 @@ class Feeder:
         assert code == 0, self.errors.read()[-2000:].decode(errors="replace")
 
     def close(self) -> None:
-        self.kcat.kill()  # A writer that waits for it to read ends with a broken pipe.
+        self.kcat.kill()  # This unblocks the writing thread with a broken pipe.
         self.kcat.wait()
         self.writer.shutdown()
         assert self.kcat.stdin is not None
@@ -84,7 +85,7 @@ class Feeder:
 
 
 class Kcat:
-    """The third implementation of `harness.clients.Client`, as a child process."""
+    """An implementation of `harness.clients.Client` that runs kcat."""
 
     name = "kcat"
 
@@ -98,7 +99,7 @@ class Kcat:
         assert done.returncode == 0, done.stderr.decode(errors="replace")
 
     def read(self, bootstrap: str, topic: str, partitions: int = 1) -> list[Stored]:
-        del partitions  # Without -p it reads all there are.
+        del partitions  # Without -p, kcat reads all partitions.
         command = [executable(), "-C", "-b", bootstrap, "-t", topic, "-o", "beginning"]
         command += ["-e", "-q", "-f", _OUTPUT.replace("\n", "\\n")]
         command += ["-X", "check.crcs=true", "-X", "queued.min.messages=1000000"]
@@ -108,7 +109,7 @@ class Kcat:
 
 
 def parse(output: bytes) -> list[Stored]:
-    """What kcat printed in the format above."""
+    """Parse the records that kcat has printed in the `_OUTPUT` format."""
     stored = []
     position = 0
     while position < len(output):

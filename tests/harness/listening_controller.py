@@ -1,4 +1,4 @@
-"""An active controller behind its listener, and somebody of another node who knows where it is."""
+"""An active controller with a real listener, and a channel to it from another node."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NOBODY = -1
 
 
 class KnownLeader:
-    """What a node that follows the quorum knows: who leads, and where that listens."""
+    """A stand-in for the quorum of another node. It holds the leader's id and endpoint."""
 
     def __init__(self, node_id: int) -> None:
         self.node_id = node_id
@@ -44,14 +44,14 @@ class KnownLeader:
 
 
 class ControllerStage:
-    """`node` behind `port`, and the channel `to_controller` by which node 2 asks it."""
+    """Serves the controller `node` on `port`. `to_controller` is node 2's channel to it."""
 
     def __init__(self, node: Any) -> None:
         self.node = node
         self.known = KnownLeader(2)
         self.to_controller = NodeToControllerChannel(
             own=None,
-            quorum=self.known,  # type: ignore[arg-type]  # the part that a channel looks at
+            quorum=self.known,  # type: ignore[arg-type]  # a partial stand-in
             settings=node.settings,
             random=Random(7),
         )

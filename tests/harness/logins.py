@@ -1,4 +1,4 @@
-"""Simulated brokers with SASL, and connections to them that take a login step by step."""
+"""Simulated brokers with SASL, and a client that performs authentication one step at a time."""
 
 import asyncio
 import struct
@@ -42,18 +42,18 @@ SETTINGS = {
     "listener.name.client.scram-sha-512.sasl.jaas.config": f"{SCRAM};",
     "listener.name.client.oauthbearer.sasl.jaas.config": f"{OAUTHBEARER};",
 }
-"""The operator's listener is plain; CLIENT offers every mechanism."""
+"""The PLAINTEXT listener is for the operator. The CLIENT listener offers every SASL mechanism."""
 
 
 def on_ports(broker: RunningBroker, sasl_port: int) -> dict[str, str]:
-    """`SETTINGS` for a broker in a process."""
+    """Return `SETTINGS` with the ports of a broker process."""
     return SETTINGS | broker.listener_settings(Listener("CLIENT", sasl_port, "SASL_PLAINTEXT"))
 
 
 def with_broker(
     settings: Mapping[str, str], check: Callable[[BrokerNode], Awaitable[None]]
 ) -> None:
-    """Run `check` in virtual time, once a broker with these settings over `SETTINGS` serves."""
+    """Start a simulated broker with `SETTINGS` and `settings`, and run `check` once it serves."""
 
     async def run() -> None:
         await until_serving(node)
@@ -75,9 +75,10 @@ async def until_serving(*nodes: BrokerNode) -> None:
 
 
 class Client(asyncio.Protocol):
-    """One connection. What waits for an answer raises EOFError once the broker has closed it.
+    """A client connection. Waiting for a response raises EOFError once the broker has closed it.
 
-    `told` is the error message of the last step of a login, `lifetime_ms` that of its session.
+    `told` and `lifetime_ms` are the error message and the session lifetime of the latest
+    SaslAuthenticate response.
     """
 
     transport: asyncio.Transport
@@ -105,7 +106,7 @@ class Client(asyncio.Protocol):
         self._changed.set()
 
     def send(self, *requests: Message, version: int | None = None) -> None:
-        """In one piece; by default each in its newest version."""
+        """Send the requests in a single write, by default each in its latest version."""
         frames = []
         for request in requests:
             chosen = valid_versions(request.api_key)[1] if version is None else version
@@ -134,7 +135,9 @@ class Client(asyncio.Protocol):
         return await self.receive()
 
     async def ends(self) -> bool:
-        """Whether the broker closes the connection within a second, without another answer."""
+        """Return whether the broker closes the connection within a second without
+        another response.
+        """
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout(1):
@@ -150,7 +153,7 @@ class Client(asyncio.Protocol):
         return False
 
     async def exchange(self, mechanism: str, exchange: Exchange) -> int:
-        """The error code with which the login ends."""
+        """Run a SASL exchange and return its final error code."""
         answer = await self.call(SaslHandshakeRequest(mechanism=mechanism))
         with suppress(StopIteration):
             message = next(exchange)
@@ -162,17 +165,20 @@ class Client(asyncio.Protocol):
         return int(answer.error_code)
 
     async def log_in(self, user: str, password: str = "", mechanism: str = "PLAIN") -> int:
-        """As `exchange`. Everybody's usual password is NAME-secret."""
+        """Authenticate with a password, by default `<user>-secret`, and return the error code."""
         exchanges = password_exchanges(mechanism, user, password or f"{user}-secret")
         return await self.exchange(mechanism, exchanges())
 
     async def show(self, token: str) -> int:
-        """As `exchange`, by OAUTHBEARER."""
+        """Authenticate with an OAUTHBEARER token and return the error code."""
         return await self.exchange("OAUTHBEARER", oauth_bearer(token, {"trace": "a b"}))
 
 
 async def login_code(user: str, password: str = "", mechanism: str = "PLAIN") -> int:
-    """That of a login on a new connection, which is served afterwards only if it is 0."""
+    """Authenticate on a new connection and return the error code.
+
+    Also assert that the broker serves the connection only if the authentication succeeded.
+    """
     client = await Client.connect()
     code = await client.log_in(user, password, mechanism)
     assert await client.is_served() is (code == 0)
@@ -192,7 +198,7 @@ async def set_password(operator: Client, user: str, password: str | None, mechan
 
 
 def password_change(user: str, password: str | None, mechanism: str) -> Message:
-    """The request that sets a password of SCRAM; None deletes it."""
+    """Return the request that sets a user's SCRAM password, or deletes it if `password` is None."""
     scram, request = SCRAM_BY_NAME[mechanism], AlterUserScramCredentialsRequest()
     if password is None:
         request.deletions = [ScramCredentialDeletion(name=user, mechanism=scram.number)]

@@ -1,4 +1,4 @@
-"""A pytest plugin that chooses the event loop of async tests: `-p harness.loops --loop uvloop`."""
+"""A pytest plugin that selects the event loop of async tests: `-p harness.loops --loop uvloop`."""
 
 import asyncio
 from collections.abc import Callable
@@ -8,7 +8,7 @@ import uvloop
 
 
 def eager_loop() -> asyncio.AbstractEventLoop:
-    """asyncio's loop, whose tasks begin within `create_task` from Python 3.12 on."""
+    """Return an asyncio loop that starts tasks eagerly on Python 3.12 and later."""
     loop = asyncio.new_event_loop()
     loop.set_task_factory(getattr(asyncio, "eager_task_factory", None))
     return loop

@@ -1,4 +1,7 @@
-"""The machines of docs/operating.md, each a directory and a loopback address, and its blocks."""
+"""Runs the commands of docs/operating.md on fake machines.
+
+Each machine is a directory and a loopback address.
+"""
 
 import os
 import pwd
@@ -29,7 +32,7 @@ def block(heading: str, number: int = 0) -> str:
 
 
 class Machine:
-    """Runs the page's commands below its own root; 10.0.0.N is 127.0.0.1N."""
+    """Runs the page's commands below its own root directory. 10.0.0.N becomes 127.0.0.1N."""
 
     def __init__(self, root: Path, number: int, ports: dict[str, int], user: str) -> None:
         self.root, self.number, self.user = root, number, user
@@ -56,7 +59,7 @@ class Machine:
         return _PATHS.sub(f"{self.root}/", script)
 
     def run(self, script: str) -> str:
-        """What it prints; every command must succeed."""
+        """Run a shell script, assert that every command succeeds, and return the output."""
         environment = {k: v for k, v in os.environ.items() if not re.match("KAFKA_|PYTHON", k)}
         if (self.root / "borrowed").exists():
             environment["PYTHONPATH"] = f"{PROJECT}:{PROJECT / 'clients'}"
@@ -78,7 +81,7 @@ class Machine:
         return done.stdout
 
     def borrow_software(self) -> None:
-        """In the place of the first block of "Install", which takes pip's time."""
+        """Use this checkout instead of running the page's slow `pip install` block."""
         (self.root / "borrowed").touch()
         broker = [sys.executable, "-m", "minikafka.broker"]
         self.add_program("/opt/minikafka/bin/minikafka-broker", broker)
@@ -90,7 +93,10 @@ class Machine:
 
 
 def _unprivileged_user() -> str:
-    """`nobody`, if we may become that user and read this checkout then; else ourselves."""
+    """Return `nobody` if this process can switch to that user and it can read this checkout.
+
+    Otherwise return the current user.
+    """
     if os.geteuid() == 0:
         reading = ["test", "-r", __file__, "-a", "-x", os.path.realpath(sys.executable)]
         if subprocess.run(reading, user="nobody", check=False).returncode == 0:
@@ -104,7 +110,7 @@ def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine
         pytest.skip("the page is for Linux")
     user = pwd.getpwuid(os.geteuid()).pw_name if as_ourselves else _unprivileged_user()
     ports = {port: free_port() for port in ("9092", "9093", "9404")}
-    with TemporaryDirectory() as folder:  # pytest's own are closed to other users
+    with TemporaryDirectory() as folder:  # Other users cannot read pytest's directories.
         Path(folder).chmod(0o755)
         made = [Machine(Path(folder, str(n)), n, ports, user) for n in range(1, count + 1)]
         try:
@@ -115,7 +121,7 @@ def machines(count: int, *, as_ourselves: bool = False) -> Iterator[list[Machine
 
 
 async def write_orders(machine: Machine, *values: bytes) -> None:
-    """In a transaction; the group `billing` is left at offset 1."""
+    """Write values to `orders` in a transaction, and set the group `billing` to offset 1."""
     async with Producer(machine.bootstrap, transactional_id="shop") as shop, shop.transaction():
         await shop.send_many("orders", values)
     async with Admin(machine.bootstrap) as admin:
@@ -123,7 +129,7 @@ async def write_orders(machine: Machine, *values: bytes) -> None:
 
 
 async def assert_orders(machine: Machine, *values: bytes) -> None:
-    """These and no others are there, and so is the group's offset."""
+    """Assert that `orders` holds exactly these values and that `billing` is at offset 1."""
     at = machine.bootstrap
     async with Admin(at) as admin:
         assert await admin.list_group_offsets("billing") == {TopicPartition("orders", 0): 1}

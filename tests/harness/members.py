@@ -1,8 +1,8 @@
-"""Members of consumer groups, one process each, by every client nobody here wrote.
+"""Runs consumer group members as processes, with any of the third-party clients.
 
-`LIBRARIES` names the clients, `Member` starts one of them and watches it. The programs live in
-`tests/interop/members`, one per language; they take the same arguments and commands and say the
-same events, described in `go/main.go` there. kcat knows neither, so `KcatMember` understands it.
+`LIBRARIES` lists the clients, and `Member` starts and observes one process. The programs are in
+`tests/interop/members`, one per language. They share the arguments, commands and events that
+`go/main.go` describes. `KcatMember` adapts kcat to the same interface.
 """
 
 import re
@@ -29,13 +29,13 @@ _SECURITY = {
 
 
 class Library(NamedTuple):
-    """A client library, used with its own default assignor."""
+    """A client library and its default assignor."""
 
     name: str
     program: Callable[[], list[str]]
     assignor: str
-    static: bool = True  # Whether it knows group.instance.id (KIP-345).
-    # Whether it goes on as the member it was when its broker was away for a moment.
+    static: bool = True  # Whether it supports group.instance.id (KIP-345).
+    # Whether the client keeps its member id across a short broker outage.
     keeps_member_id: bool = True
 
 
@@ -61,12 +61,12 @@ LIBRARIES = (
         node.command,
         "RoundRobinAssigner",
         static=False,
-        # With no broker to be had it ends its consumer and begins another one.
+        # When no broker is reachable, kafkajs stops its consumer and starts a new one.
         keeps_member_id=False,
     ),
     Library("java", lambda: java_programs.command("Member"), "range"),
 )
-# Not a foreign one: for where it has to stand what the others stand.
+# Some tests also run minikafka's own SDK, to hold it to the same standard.
 OUR_SDK = Library("minikafka", _python, "cooperative-sticky")
 
 
@@ -76,7 +76,7 @@ CONSUMER_PROTOCOL = "confluent-kafka-848"
 
 
 class Member(ClientProcess):
-    """One member: its process, and what it has said so far."""
+    """A group member process and the events that it has reported so far."""
 
     def __init__(
         self,
@@ -107,27 +107,33 @@ class Member(ClientProcess):
 
     @property
     def owned(self) -> frozenset[int] | None:
-        """The partitions it has now, None before it was first told."""
+        """The partitions that the member owns now, or None before its first assignment."""
         told = self._said("owns")
         return frozenset(told[-1]["partitions"]) if told else None
 
     @property
     def changes_count(self) -> int:
-        """How often what it has was changed, be it to the same."""
+        """The number of assignments and revocations so far, even those that changed nothing."""
         return len(self._said("owns"))
 
     @property
     def read(self) -> list[Read]:
-        """The records, in the order they came."""
+        """The records that the member has consumed, in order."""
         records = self._said("record")
         return [Read(each["partition"], each["offset"], each["value"]) for each in records]
 
     def commit(self) -> bool:
-        """Have it commit all it has read, and wait; False if that is refused in a rebalance."""
+        """Commit all consumed records.
+
+        Return False if the commit is rejected, as in a rebalance.
+        """
         return bool(self.ask("commit", "committed", "refused")["event"] == "committed")
 
     def leave(self) -> None:
-        """Have it close its consumer and end; a static member tells nobody."""
+        """Close the consumer and wait for the process to exit.
+
+        A static member stays in the group.
+        """
         self._command("leave")
         self._ended()
         assert self._said("left"), self.story()
@@ -137,7 +143,7 @@ class Member(ClientProcess):
 
 
 class KcatMember(Member):
-    """kcat -G: it commits by itself all the time, leaves on SIGTERM and tells in its own words."""
+    """A member run by `kcat -G`, which commits automatically and leaves on SIGTERM."""
 
     _REBALANCED = re.compile(r"% Group \S+ rebalanced \(memberid [^)]*\): (assigned|revoked)(.*)")
     _PARTITION = re.compile(r" \[(\d+)\]")
@@ -170,7 +176,7 @@ class KcatMember(Member):
             self.events.append({"event": "owns", "partitions": list(map(int, has))})
 
     def commit(self) -> bool:
-        """It does so every tenth of a second."""
+        """Do nothing, because kcat commits every 100 ms."""
         return True
 
     def leave(self) -> None:
@@ -180,7 +186,10 @@ class KcatMember(Member):
 
 
 def librdkafka_security(given: dict[str, str]) -> dict[str, str]:
-    """Its properties for a member's arguments. It makes its unsigned tokens itself."""
+    """Translate a member's security arguments into librdkafka properties.
+
+    For OAUTHBEARER, librdkafka creates its own unsigned tokens.
+    """
     found = {key: given[argument] for key, argument in _SECURITY.items() if argument in given}
     if given.get("mechanism") == "OAUTHBEARER":
         found["enable.sasl.oauthbearer.unsecure.jwt"] = "true"

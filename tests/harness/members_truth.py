@@ -1,6 +1,7 @@
-"""What is true of a group, from two sides: the broker asked on the wire, and kafka-consumer-groups.
+"""Queries the state of a consumer group, independently of its members.
 
-The wire is asked without any client library, the tool's tables are read as rows of named columns.
+Requests are sent to the broker without a client library. `rows` parses the tables that
+kafka-consumer-groups prints.
 """
 
 import struct
@@ -46,7 +47,7 @@ def _string(answer: Reader) -> str:
 
 
 def describe(wire: Wire, group: str) -> Group:
-    """DescribeGroups v4."""
+    """Describe a group with DescribeGroups v4, retrying while its coordinator loads."""
     return retry_on_errors(lambda: _describe(wire, group), _COORDINATOR_NOT_READY)
 
 
@@ -69,7 +70,7 @@ def _describe(wire: Wire, group: str) -> Group:
 
 
 def committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int, int]:
-    """OffsetFetch v5: the committed offset of each partition, -1 where there is none."""
+    """Return each partition's committed offset, or -1 if it has none (OffsetFetch v5)."""
     return retry_on_errors(
         lambda: _committed(wire, group, topic, partitions), _COORDINATOR_NOT_READY
     )
@@ -94,7 +95,7 @@ def _committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int,
 
 
 def generation(wire: Wire, group: str) -> int:
-    """The generation, which no answer shows: the one that a member's heartbeat may name."""
+    """Find the group's generation by trying heartbeats, because no admin API reports it."""
     member = describe(wire, group).members[0]
     for candidate in _GENERATIONS:
         code = _heartbeat(wire, group, candidate, member)
@@ -105,7 +106,7 @@ def generation(wire: Wire, group: str) -> int:
 
 
 def _heartbeat(wire: Wire, group: str, candidate: int, member: GroupMember) -> int:
-    """Heartbeat v3 in a member's name; its error code."""
+    """Send Heartbeat v3 on behalf of a member, and return the error code."""
     instance = struct.pack(">h", -1) if member.instance is None else string(member.instance)
     body = string(group) + struct.pack(">i", candidate) + string(member.member_id) + instance
     answer = wire.ask(request(HEARTBEAT, 3, body))
@@ -114,11 +115,11 @@ def _heartbeat(wire: Wire, group: str, candidate: int, member: GroupMember) -> i
 
 
 def rows(printed: str) -> list[dict[str, str]]:
-    """A table of kafka-consumer-groups: for each row, column to value."""
+    """Parse a table of kafka-consumer-groups into one dict per row, keyed by column name."""
     lines = [line.replace("COORDINATOR (ID)", "COORDINATOR") for line in printed.splitlines()]
     heads = [number for number, line in enumerate(lines) if line.startswith("GROUP ")]
     assert len(heads) == 1, printed
     columns = lines[heads[0]].split()
-    # A broker's id follows its address in the same cell.
+    # The broker's id follows its address in the same cell.
     values = [line.replace(" (0)", "").split() for line in lines[heads[0] + 1 :] if line.strip()]
     return [dict(zip(columns, row, strict=False)) for row in values]

@@ -1,4 +1,4 @@
-"""Asks a node's HTTP port, and reads its metrics as strictly as Prometheus does."""
+"""Queries a node's HTTP port, and parses its metrics as strictly as Prometheus does."""
 
 import re
 from collections.abc import Iterable
@@ -10,7 +10,7 @@ _SAMPLE = re.compile(rf"(?P<name>\w+)(?:\{{(?P<labels>(?:{_LABEL},?)+)\}})? (?P<
 
 
 def get(address: str, path: str, timeout_s: float = 60) -> tuple[int, str]:
-    """Status and body. Raises OSError."""
+    """Send a GET request, and return the status and the body. Raises OSError."""
     with closing(HTTPConnection(address, timeout=timeout_s)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
@@ -18,7 +18,7 @@ def get(address: str, path: str, timeout_s: float = 60) -> tuple[int, str]:
 
 
 class Samples:
-    """One scrape of each of some nodes; each sample has the label `instance` besides its own."""
+    """The samples of one scrape of several nodes. Each sample gets an `instance` label."""
 
     def __init__(self, addresses: Iterable[str]) -> None:
         self.all: list[tuple[str, dict[str, str], float]] = []
@@ -43,7 +43,9 @@ class Samples:
             self.all.append((found["name"], labels, float(found["value"])))
 
     def values(self, name: str, **labels: object) -> list[float]:
-        """Of the samples with these labels; "" stands for one that is absent."""
+        """Return the values of the samples with these labels. An empty string matches a missing
+        label.
+        """
         return [
             value
             for family, own, value in self.all

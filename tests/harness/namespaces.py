@@ -1,7 +1,7 @@
-"""Hosts of one machine: network namespaces around a router that drops what it is told to.
+"""Simulates several hosts with Linux network namespaces and a router that can drop packets.
 
-Made with iproute2, as root. A rule of the router drops the packets from one host to another without
-a word and lets the other direction pass, so a partition may be one-way or two-way.
+This needs root and iproute2. A router rule silently drops the packets from one host to another and
+leaves the opposite direction alone, so a network partition can be one-way or two-way.
 """
 
 import os
@@ -23,7 +23,10 @@ def _ip(*words: str) -> None:
 
 
 class Network:
-    """`hosts`: addresses of `count` namespaces; `outside` is where this process itself is."""
+    """`count` network namespaces.
+
+    `hosts` has their addresses, and `outside` that of this process.
+    """
 
     def __init__(self, count: int) -> None:
         self._name = f"mk{os.getpid()}-{secrets.token_hex(2)}"
@@ -42,7 +45,7 @@ class Network:
 
     @property
     def places(self) -> list[tuple[str, Sequence[str]]]:
-        """Address and launcher of each host, for `RunningCluster`."""
+        """The address and the launcher command of each host, for `RunningCluster`."""
         return [
             (host, ("ip", "netns", "exec", self._namespace(number)))
             for number, host in enumerate(self.hosts, 1)
@@ -71,7 +74,7 @@ class Network:
         return self
 
     def _connect(self, number: int, inside: Sequence[str]) -> None:
-        """A pair of interfaces between the router and a host."""
+        """Create a veth pair between the router and a host."""
         here, there = f"{self._name}h{number}"[-15:], f"r{number}"
         _ip("link", "add", here, "type", "veth", "peer", "name", there, "netns", self._router)
         if inside:
@@ -85,7 +88,7 @@ class Network:
         self.close()
 
     def close(self) -> None:
-        """The interfaces and routes go with their namespaces."""
+        """Delete the namespaces, which also removes their interfaces and routes."""
         for number in range(1, self._count + 1):
             subprocess.run(
                 ["ip", "netns", "del", self._namespace(number)], capture_output=True, check=False
@@ -93,7 +96,7 @@ class Network:
         subprocess.run(["ip", "netns", "del", self._router], capture_output=True, check=False)
 
     def drop(self, source: str, destination: str) -> None:
-        """From now on nothing sent by the one arrives at the other."""
+        """Drop all packets from `source` to `destination` until `heal` is called."""
         self._rule("add", source, destination)
         self._dropped.append((source, destination))
 

@@ -1,4 +1,4 @@
-"""kafkajs: a program of ours for Node, and the packages of its package-lock.json."""
+"""Installs kafkajs and runs the Node.js test programs that use it."""
 
 import os
 import shutil
@@ -12,7 +12,7 @@ MODULES = INSTALLED / "node_modules"
 
 
 def install() -> None:
-    """Install the locked packages unless they are there. Raises RuntimeError without Node."""
+    """Install the locked npm packages if necessary. Raises RuntimeError if Node is missing."""
     npm = shutil.which("npm")
     if npm is None or shutil.which("node") is None:
         raise RuntimeError("Node and npm are needed for the members of kafkajs")
@@ -29,7 +29,9 @@ def install() -> None:
 
 
 def environment() -> dict[str, str]:
-    """Where `require` finds the packages, for the program lies elsewhere."""
+    """Return an environment in which `require` finds the packages, which are
+    installed elsewhere.
+    """
     return os.environ | {"NODE_PATH": str(MODULES)}
 
 

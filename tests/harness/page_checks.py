@@ -1,6 +1,7 @@
-"""`python -m harness.page_checks [--write]`: layout, lint and types of the console's page.
+"""Checks the format, lint and types of the console's page: `python -m harness.page_checks`.
 
-The two tools are installed once, beside this Python, by the Node.js that comes with pyright.
+`--write` applies the fixes. Biome and TypeScript are installed once into this Python environment,
+with the Node.js that comes with pyright.
 """
 
 import sys
@@ -14,7 +15,7 @@ HOME = Path(sys.prefix, "page-tools")
 
 
 def install() -> None:
-    """Raises CalledProcessError."""
+    """Install Biome and TypeScript if necessary. Raises CalledProcessError on failure."""
     done, wanted = HOME / "installed", " ".join(TOOLS)
     if not done.exists() or done.read_text() != wanted:
         HOME.mkdir(exist_ok=True)

@@ -1,7 +1,7 @@
-"""A connection that speaks through minikafka's own messages: any API in any version.
+"""A blocking connection that sends any API in any version, using minikafka's own codec.
 
-Where `Wire` would have to spell out every byte. What both brokers must answer alike is compared by
-running the same tests against Apache Kafka, so a mistake of the codec cannot hide itself here.
+This is more convenient than `Wire`, which encodes every byte by hand. The same tests also run
+against Apache Kafka, which exposes any mistake in the codec.
 """
 
 import struct
@@ -39,7 +39,7 @@ FIRST_FETCH_WITH_IDS = 13
 def framed(
     message: Message, version: int, *, correlation_id: int = 0, client_id: str | None = "peer"
 ) -> bytes:
-    """One request as it goes over the wire, size prefix included."""
+    """Encode a request with its header and size prefix."""
     api_key = type(message).api_key
     header = RequestHeader(
         request_api_key=api_key,
@@ -52,7 +52,7 @@ def framed(
 
 
 class Peer(Wire):
-    """One blocking connection; requests may be pipelined with `send` and `receive`."""
+    """A blocking connection to a broker. Use `send` and `receive` to pipeline requests."""
 
     def __init__(self, host: str, port: int, timeout_s: float = SOCKET_TIMEOUT_S) -> None:
         super().__init__(host, port, timeout_s)
@@ -60,7 +60,7 @@ class Peer(Wire):
         self._correlation_id = 0
 
     def call(self, message: Message, version: int, *, client_id: str | None = "peer") -> Any:
-        """Ask and wait for the answer, which must be the next thing to arrive."""
+        """Send a request and return its response. No earlier response may be outstanding."""
         self.send(message, version, client_id=client_id)
         return self.receive()
 
@@ -72,7 +72,7 @@ class Peer(Wire):
         client_id: str | None = "peer",
         unanswered: bool = False,
     ) -> None:
-        """Ask; `unanswered` for what gets no answer (Produce with acks=0)."""
+        """Send a request. Set `unanswered` if it gets no response, like Produce with acks=0."""
         self._correlation_id += 1
         if not unanswered:
             self._expected.append((type(message).api_key, version, self._correlation_id))
@@ -81,7 +81,9 @@ class Peer(Wire):
         )
 
     def receive(self) -> Any:
-        """The next answer; asserts that it is the next request's, to its last byte."""
+        """Return the next response, asserting that it matches the oldest request and has no extra
+        bytes.
+        """
         api_key, version, correlation_id = self._expected.popleft()
         (size,) = struct.unpack(">i", self._receive(4))
         data = self._receive(size)
@@ -92,7 +94,9 @@ class Peer(Wire):
         return response
 
     def is_closed(self) -> bool:
-        """Whether the broker closes the connection without another word, within the timeout."""
+        """Return whether the broker closes the connection before the timeout, without
+        sending more.
+        """
         try:
             return self.socket.recv(1) == b""
         except ConnectionResetError:
@@ -102,9 +106,9 @@ class Peer(Wire):
 
 
 class Topic:
-    """A topic under test: produces to it and fetches from it, by name or by id as versions have it.
+    """Produces to a topic and fetches from it, by name or by id as the request version requires.
 
-    `peer` may be replaced, after a restart for one.
+    Assign a new `peer` after the broker has restarted.
     """
 
     def __init__(self, peer: Peer, name: str, topic_id: UUID = ZERO_UUID) -> None:
@@ -116,7 +120,7 @@ class Topic:
     def create(
         cls, peer: Peer, name: str, partitions: int = 1, configs: dict[str, str] | None = None
     ) -> "Topic":
-        """Create it and wait until it can be written."""
+        """Create a topic and wait until it accepts writes."""
         peer.create_topic(name, partitions, configs)
         return cls(peer, name, peer.describe_topic(name).topic_id)
 
@@ -129,7 +133,7 @@ class Topic:
         timeout_ms: int = 5000,
         transactional_id: str | None = None,
     ) -> ProduceRequest:
-        """A request with one batch for each partition index."""
+        """Build a Produce request. `batches` maps each partition index to one batch."""
         by_id = version >= FIRST_PRODUCE_WITH_IDS
         return ProduceRequest(
             transactional_id=transactional_id,
@@ -148,7 +152,7 @@ class Topic:
         )
 
     def produce(self, batch: bytes | None, version: int = 12, **options: Any) -> Any:
-        """The answer of one partition (0 or `partition`) to one batch."""
+        """Produce one batch to `partition`, by default 0, and return that partition's response."""
         partition = options.pop("partition", 0)
         client_id = options.pop("client_id", "peer")
         request = self.produce_request({partition: batch}, version, **options)
@@ -164,7 +168,10 @@ class Topic:
     def fetch_topic(
         self, offsets: Mapping[int, int], version: int = 12, **partition: Any
     ) -> FetchTopic:
-        """What of this topic to fetch: partition index -> offset."""
+        """Build this topic's part of a Fetch request.
+
+        `offsets` maps partition indexes to offsets.
+        """
         by_id = version >= FIRST_FETCH_WITH_IDS
         fields: dict[str, Any] = {"partition_max_bytes": 1 << 20} | partition
         return FetchTopic(
@@ -177,7 +184,7 @@ class Topic:
         )
 
     def forgotten(self, *indexes: int, version: int = 12) -> ForgottenTopic:
-        """What of this topic an incremental fetch drops."""
+        """Build the entry that removes partitions of this topic from a fetch session."""
         by_id = version >= FIRST_FETCH_WITH_IDS
         return ForgottenTopic(
             topic="" if by_id else self.name,
@@ -186,7 +193,7 @@ class Topic:
         )
 
     def fetch(self, offset: int, version: int = 12, **options: Any) -> Any:
-        """The answer of one partition to a sessionless fetch."""
+        """Fetch one partition without a session, and return that partition's response."""
         partition = options.pop("partition", 0)
         fields = {
             name: options.pop(name)
@@ -204,7 +211,7 @@ class Topic:
 
 
 def fetch_request(*topics: FetchTopic, **fields: Any) -> FetchRequest:
-    """A sessionless fetch of a consumer that waits for nothing, unless `fields` say otherwise."""
+    """Build a consumer's Fetch request. By default it has no session and does not wait."""
     defaults: dict[str, Any] = {
         "max_wait_ms": 0,
         "min_bytes": 1,
@@ -216,12 +223,12 @@ def fetch_request(*topics: FetchTopic, **fields: Any) -> FetchRequest:
 
 
 def batch_of(*values: bytes, timestamp: int = NOW_MS, **header: Any) -> bytes:
-    """An uncompressed batch, or as `header` (see `build_batch`) says, without keys."""
+    """Build a batch of records without keys. `header` holds further arguments for `build_batch`."""
     return build_batch([(timestamp, None, value, []) for value in values], **header)
 
 
 def batch_of_size(size: int, **header: Any) -> bytes:
-    """A batch of one record and exactly `size` bytes."""
+    """Build a batch that has one record and is exactly `size` bytes long."""
     for padding in range(size - 68, size - 76, -1):
         if len(made := batch_of(b"x" * padding, **header)) == size:
             return made
@@ -229,12 +236,12 @@ def batch_of_size(size: int, **header: Any) -> bytes:
 
 
 def records_of(data: bytes | memoryview) -> list[Record]:
-    """All records of whole batches."""
+    """Decode all records of a sequence of complete batches."""
     return [record for batch in batches_of(data) for record in decode_records(batch)]
 
 
 def batches_of(data: bytes | memoryview) -> list[memoryview]:
-    """Whole batches, one after the other; asserts that nothing is left."""
+    """Split `data` into batches, and assert that the last one is complete."""
     view = memoryview(data)
     found = []
     while view:
@@ -246,5 +253,5 @@ def batches_of(data: bytes | memoryview) -> list[memoryview]:
 
 
 def changed(batch: bytes, at: int, value: bytes) -> bytes:
-    """A copy of `batch` with other bytes at a position, its CRC left as it was."""
+    """Return a copy of `batch` with `value` written at position `at`. The CRC is not updated."""
     return batch[:at] + value + batch[at + len(value) :]

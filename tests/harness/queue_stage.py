@@ -1,4 +1,4 @@
-"""A topic of numbered records, and workers of the share group of the same name."""
+"""A fixture for share group tests: a topic of numbered records, and workers that consume it."""
 
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Mapping
@@ -16,7 +16,9 @@ QUICK: dict[str, Any] = {"start": "earliest", "value_deserializer": int, "fetch_
 
 @dataclass
 class QueueStage:
-    """The topic has one partition, and its values count up from 0."""
+    """A topic with one partition whose values count up from 0, and a share group of the
+    same name.
+    """
 
     broker: RunningBroker
     topic: str = ""
@@ -57,7 +59,7 @@ class QueueStage:
         return records
 
     async def until_done(self) -> None:
-        """Every record is accepted or archived."""
+        """Wait until every record is acknowledged or archived."""
         async with Admin(self.bootstrap) as admin:
 
             async def is_done() -> bool:
@@ -69,7 +71,7 @@ class QueueStage:
 
 @asynccontextmanager
 async def queue_staged(broker: RunningBroker) -> AsyncIterator[QueueStage]:
-    """A stage whose tasks are cancelled at the end; what they have raised is raised."""
+    """Yield a QueueStage. On exit, cancel its tasks and re-raise the first exception among them."""
     stage = QueueStage(broker)
     try:
         yield stage

@@ -1,6 +1,6 @@
-"""Workers of a share group as processes, by four clients, and what must hold of their work.
+"""Runs share group workers as processes, with four client libraries, and checks their results.
 
-`tests/interop/members/go/worker.go` says what they do with a job.
+`tests/interop/members/go/worker.go` describes how a worker handles a job.
 """
 
 import json
@@ -25,11 +25,11 @@ QUICK_GROUPS = {
     "group.share.assignment.interval.ms": "0",
     "share.coordinator.state.topic.num.partitions": "1",
 }
-"""Settings of a broker."""
+"""Broker settings that make share groups assign their partitions quickly."""
 
 
 class Delivery(NamedTuple):
-    """A job as a worker got it. The worker did not have it yet at `since_ms`."""
+    """One delivery of a job to a worker. The delivery happened after `since_ms`."""
 
     job: str
     delivery_count: int
@@ -38,7 +38,10 @@ class Delivery(NamedTuple):
 
 
 class QueueWorker(ClientProcess):
-    """`answered` says when the broker confirmed that a job is finished, in ms since 1970."""
+    """A worker process.
+
+    `answered` maps each job to the Unix time in ms at which the broker confirmed its completion.
+    """
 
     def __init__(self, library: str, bootstrap: str, group: str, topic: str) -> None:
         self.deliveries: list[Delivery] = []
@@ -70,12 +73,12 @@ class QueueWorker(ClientProcess):
 
 
 def finished(workers: Iterable[QueueWorker]) -> set[str]:
-    """The jobs that one of them has accepted or rejected, whatever the broker has answered."""
+    """Return the jobs that a worker has accepted or rejected, even if the commit then failed."""
     return set().union(*(worker.finished for worker in workers))
 
 
 def assert_worked_off(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> None:
-    """No job is lost, and none came again after the broker had confirmed its end."""
+    """Assert that no job was lost, or redelivered after the broker had confirmed its completion."""
     assert finished(workers) == set(jobs)
     for worker in workers:
         for other in workers:
@@ -88,7 +91,7 @@ def assert_worked_off(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> No
 
 
 def assert_undisturbed(workers: Sequence[QueueWorker], jobs: Sequence[str]) -> None:
-    """Each job came once, and once more if it was released; every verdict was confirmed."""
+    """Assert that each job was delivered once, or twice if released, and confirmed as complete."""
     delivered = [(each.job, each.delivery_count) for one in workers for each in one.deliveries]
     expected = [(job, 1) for job in jobs] + [(job, 2) for job in jobs if job.endswith("7")]
     assert sorted(delivered) == sorted(expected)
@@ -104,7 +107,10 @@ def summary(workers: Iterable[QueueWorker]) -> str:
 
 
 def begin_at_earliest(bootstrap: str, group: str) -> None:
-    """Returns when every broker knows: a leader that does not would skip what is there."""
+    """Make a share group start at the earliest offset, and wait until every broker knows that.
+
+    A leader that has not seen the config yet would skip the existing records.
+    """
     key = "share.auto.offset.reset"
     ask_admin(bootstrap, lambda a: a.alter_configs(ResourceType.GROUP, group, {key: "earliest"}))
     resource = DescribeConfigsResource(
@@ -121,7 +127,7 @@ def begin_at_earliest(bootstrap: str, group: str) -> None:
 
 
 def backlog(bootstrap: str, group: str) -> int | None:
-    """The lag of a share group; None unless it has begun in all its partitions."""
+    """Return the total lag of a share group, or None if one of its partitions has no state yet."""
     offsets = ask_admin(bootstrap, lambda admin: admin.list_share_group_offsets(group))
     lags = [each.lag for each in offsets.values() if each.lag is not None]
     return sum(lags) if offsets and len(lags) == len(offsets) else None

@@ -1,10 +1,12 @@
-"""Quorums of whole hosts: raft machines on disks and sockets, with a controller, without brokers.
+"""Runs a metadata quorum with real storage, networking and controllers, but without brokers.
 
-`QuorumProcess` is what a node of the quorum does in its process, on any loop and disk.
-`SimulatedQuorum` puts some of them on machines of a simulation and checks, when it happens: one
-leader per epoch, whose votes are on disk; what is acknowledged is on a majority of platters; what
-is committed is the same everywhere; a controller that stands by knows what is committed and nothing
-else.
+`QuorumProcess` is the quorum's part of one node, on any event loop and disk. `SimulatedQuorum` runs
+several of them on simulated machines, and checks these invariants as events happen:
+
+- Each epoch has one leader, and the votes for that leader are on disk.
+- Acknowledged records are durable on a majority of the voters.
+- Committed state is the same on all nodes.
+- A standby controller has exactly the committed state.
 """
 
 from __future__ import annotations
@@ -45,13 +47,13 @@ KEYS = 12
 
 
 class Violation(AssertionError):
-    """The quorum has broken a promise."""
+    """The quorum has violated an invariant."""
 
 
 def node_settings(
     node_id: int, voters: dict[int, tuple[str, int]], log_dir: str, **settings: str
 ) -> BrokerSettings:
-    """Settings of a voter, or of a broker that only follows when its id is not among them."""
+    """Return the settings of a voter, or of an observing broker if `node_id` is not in `voters`."""
     is_voter = node_id in voters
     host, port = voters.get(node_id, (f"n{node_id}", 0))
     listeners = f"CONTROLLER://{host}:{port}" if is_voter else f"PLAINTEXT://{host}:9092"
@@ -71,7 +73,7 @@ def node_settings(
 
 
 class QuorumProcess:
-    """One node's part in the quorum with all that it needs, between a start and an end."""
+    """The quorum components of one node, for the lifetime of one process."""
 
     def __init__(self, settings: BrokerSettings, disk: Disk, metadata_disk: Disk) -> None:
         self.failures: list[BaseException] = []
@@ -126,7 +128,9 @@ class QuorumProcess:
             self._listeners = Listeners(settings, security)
 
     async def start(self) -> None:
-        """As a node starts: ports, quorum, connections."""
+        """Bind the ports, start the quorum and accept connections, in the same order as a real
+        node.
+        """
         if self._listeners is not None:
             await self._listeners.take_ports(self._settings.controller_listeners())
         await self.quorum.start()
@@ -134,14 +138,14 @@ class QuorumProcess:
             await self._listeners.accept(self._serve)
 
     async def stop(self, *, resign: bool = True) -> None:
-        """As a node stops; without `resign` nobody is told."""
+        """Stop as a real node does. Without `resign`, a leader does not notify the other voters."""
         if resign:
             await self.quorum.resign(5)
         await self.quorum.stop()
         await self.end()
 
     async def end(self) -> None:
-        """Let go of everything at once."""
+        """Release all resources immediately."""
         if self._listeners is not None:
             self._listeners.close()
         self._age_clock.close()
@@ -150,7 +154,7 @@ class QuorumProcess:
             disk.close()
 
     async def write(self, name: str, value: str) -> int:
-        """Have a config set, where this node leads; its offset, once it is committed."""
+        """Append a config record on the leader, and return its offset once it is committed."""
         record = ConfigRecord(
             resource_type=CLIENT_METRICS_RESOURCE, resource_name=name, name="value", value=value
         )
@@ -160,7 +164,7 @@ class QuorumProcess:
 
 
 def values(image: MetadataImage) -> dict[str, str]:
-    """What `write` has set."""
+    """Return the values that `QuorumProcess.write` has stored in an image."""
     return {
         name: configs["value"]
         for (kind, name), configs in sorted(image.configs.items())
@@ -169,7 +173,7 @@ def values(image: MetadataImage) -> dict[str, str]:
 
 
 class SimulatedNode:
-    """A machine with a disk, and a node of the quorum in its process while it runs."""
+    """A simulated machine with a disk, which runs one node of the quorum."""
 
     def __init__(self, cluster: SimulatedQuorum, node_id: int) -> None:
         self.cluster = cluster
@@ -207,7 +211,7 @@ class SimulatedNode:
             self.process = None
 
     def stop(self) -> None:
-        """Ask it to end as SIGTERM does."""
+        """Request a graceful shutdown, as SIGTERM does."""
         if self._stopping is not None and not self._stopping.done():
             self._stopping.set_result(None)
 
@@ -224,20 +228,20 @@ class SimulatedNode:
         await self._stopping
         self.process = None
         await process.stop()
-        # The kernel closes what a process leaves open; nothing of it runs any more.
+        # Simulate the process exit, in which the kernel closes whatever is still open.
         self.cluster.loop.call_soon(
             self.machine.crash, False, context=self.cluster.loop.outside.context
         )
 
-    # -- what is on the platter -------------------------------------------------------------------
+    # -- durable state
 
     def sure_epoch(self) -> int:
-        """The epoch that this node remembers whatever happens."""
+        """Return the epoch that this node would remember after any power loss."""
         data = self.disk.surely(f"{METADATA_LOG}/{FILE_NAME}")
         return ElectionState.decode(data).epoch if data else 0
 
     def surely(self) -> list[MetadataBatch]:
-        """The batches that every loss of power leaves, up to the first gap."""
+        """Return the metadata batches that would survive any power loss."""
         found: list[MetadataBatch] = []
         directory = self.disk.names.find(METADATA_LOG)
         if not isinstance(directory, DirectoryNode):
@@ -250,7 +254,7 @@ class SimulatedNode:
 
 
 class SimulatedQuorum:
-    """Nodes 1 to `count` vote; further ones up to `observers` only follow."""
+    """A simulated quorum. Nodes 1 to `count` are voters, followed by `observers` observers."""
 
     def __init__(
         self, loop: SimLoop, settings: dict[str, str], *, count: int = 3, observers: int = 0
@@ -275,7 +279,7 @@ class SimulatedQuorum:
         return self.nodes[node_id - 1]
 
     def leader(self) -> SimulatedNode | None:
-        """Who leads the latest epoch of those that are led."""
+        """Return the leader with the highest epoch, or None if no node leads."""
         leading = [
             (node.quorum.leader_epoch, node)
             for node in self.nodes
@@ -295,7 +299,7 @@ class SimulatedQuorum:
             raise Violation(self.violations[0])
 
     async def wait(self, seconds: float) -> None:
-        """Let so much virtual time pass."""
+        """Let virtual time pass, and raise Violation if a check has failed meanwhile."""
         passed: asyncio.Future[None] = self.loop.create_future()
         self.loop.call_later(seconds, passed.set_result, None)
         await passed
@@ -309,14 +313,14 @@ class SimulatedQuorum:
         return leader
 
     def write(self, count: int = 1) -> None:
-        """Have so many values written by who leads now, if anybody does."""
+        """Start `count` writes on the current leader. Do nothing if there is no leader."""
         leader = self.leader()
         if leader is None or leader.process is None:
             return
         for _ in range(count):
             self.written += 1
             key, value = f"key-{self.written % KEYS}", f"value-{self.written}"
-            context = leader.machine.process.context  # type: ignore[union-attr]  # it is up
+            context = leader.machine.process.context  # type: ignore[union-attr]  # it is running
             context.copy().run(
                 leader.process.scope.spawn, self._write(leader, leader.process, key, value), key
             )
@@ -331,10 +335,10 @@ class SimulatedQuorum:
         self.acknowledged[offset] = (key, value)
         self._require_majority(offset, value)
 
-    # -- checks -----------------------------------------------------------------------------------
+    # -- invariants
 
     def _violated(self, what: str) -> None:
-        """Remembered, too: it is noticed in a process whose failure means nothing here."""
+        """Raise Violation, and also store it, because the simulated process may swallow it."""
         self.violations.append(what)
         raise Violation(what)
 
@@ -371,7 +375,7 @@ class SimulatedQuorum:
             self._violated(f"offset {offset} is acknowledged, and {holders} have it on disk")
 
     async def settle(self) -> None:
-        """The faults are over: there is a leader, and all get what it is given."""
+        """After the faults, wait for a leader and check that a new write reaches every node."""
         await self.elect()
         before = len(self.acknowledged)
 

@@ -1,4 +1,4 @@
-"""Storms over a simulated quorum of whole hosts: each seed another course of misfortunes."""
+"""Injects a seeded random sequence of faults into a simulated metadata quorum."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from harness.quorum_hosts import SimulatedNode, SimulatedQuorum
 from minikafka.sim.loop import simulation
 
-# Snapshots after a few records, and of the log only what the newest of them lacks.
+# These settings take a snapshot every few records and delete the log that the snapshot covers.
 SHORT_LOGS = {
     "metadata_log_max_record_bytes_between_snapshots": "1500",
     "metadata_max_retention_bytes": "2000",
@@ -19,7 +19,7 @@ STORM_ROUNDS = 12
 
 
 class Weather:
-    """One thing after another goes wrong, or right again."""
+    """Injects or heals one random fault at a time."""
 
     def __init__(self, cluster: SimulatedQuorum) -> None:
         self._cluster = cluster
@@ -87,7 +87,7 @@ async def storm(cluster: SimulatedQuorum) -> None:
 def simulate(
     seed: int | str, scenario: Scenario, *, observers: int = 0, **settings: str
 ) -> SimulatedQuorum:
-    """Put three voters and so many observers through a scenario."""
+    """Run a scenario on three voters and `observers` observers."""
     with simulation(f"quorum {seed}", limit_s=400) as loop:
         cluster = SimulatedQuorum(loop, settings, observers=observers)
         loop.run_until_complete(scenario(cluster))

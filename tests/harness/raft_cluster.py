@@ -1,8 +1,10 @@
-"""A quorum of pure raft machines on virtual time: delays, cut links, crashes, power loss, checks.
+"""Runs Raft state machines in virtual time, with delays, network cuts, crashes and power loss.
 
-Everything follows from one seed. The checks run when something happens, not at the end: one leader
-per epoch, what is committed anywhere is the same everywhere and stays, high watermarks never exceed
-what a majority has on disk.
+One seed determines the whole run. These invariants are checked as events happen:
+
+- Each epoch has one leader.
+- A committed batch is the same on all nodes and never changes.
+- The high watermark never exceeds what a majority has on disk.
 """
 
 from __future__ import annotations
@@ -65,14 +67,15 @@ ROUNDS = 25
 
 
 class Violation(AssertionError):
-    """The quorum has broken a promise."""
+    """The quorum has violated an invariant."""
 
 
 class MemoryLog:
-    """Batches in memory, and how many of them are on disk."""
+    """An in-memory log. `durable_end` is the offset up to which it counts as flushed."""
 
     def __init__(self) -> None:
-        self.batches: list[tuple[int, int, int, bytes]] = []  # base, next, epoch, bytes
+        # base offset, next offset, epoch, data
+        self.batches: list[tuple[int, int, int, bytes]] = []
         self.durable_end = 0
 
     log_start_offset = 0
@@ -117,7 +120,7 @@ class MemoryLog:
 
 
 class Member:
-    """One node: its disk outlives its process."""
+    """One node of the quorum. Its log and election state survive a crash."""
 
     def __init__(self, cluster: RaftCluster, node_id: int) -> None:
         self.cluster = cluster
@@ -154,7 +157,7 @@ class Member:
         self.step(Started())
 
     def history(self) -> VoterSetHistory:
-        """The voters that it was given, and those that its log has held since."""
+        """Return the configured voter set, followed by the voter sets in this node's log."""
         cluster = self.cluster
         history = VoterSetHistory(cluster.voters, 1 if cluster.dynamic else 0)
         for _, _, _, batch in self.log.batches:
@@ -175,11 +178,11 @@ class Member:
 
     @property
     def leads(self) -> bool:
-        """Whether it lives and believes that it leads."""
+        """Whether the node is running and considers itself the leader."""
         return self.alive and self.node.is_leader
 
     def ask(self, request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> None:
-        """Ask this node to change who votes; what it says is noted."""
+        """Send a voter change request to this node, and log the response as an event."""
 
         def answered(response: Message) -> None:
             assert isinstance(response, (AddRaftVoterResponse, RemoveRaftVoterResponse))
@@ -275,13 +278,15 @@ class Member:
 
 
 class RaftCluster:
-    """Members, the network between them and the checks."""
+    """The nodes of a quorum, the simulated network between them, and the invariant checks."""
 
     def __init__(
         self, seed: int, size: int = 3, *, voters: int | None = None, auto_join: bool = False
     ) -> None:
-        """`size` nodes, all of them voters by configuration; or the first `voters`, by record.
-        With `auto_join` the others add themselves.
+        """Create `size` nodes, which are all static voters by default.
+
+        With `voters`, the quorum is dynamic and only that many nodes vote at first. With
+        `auto_join`, the other nodes add themselves.
         """
         self.auto_join = auto_join
         self.seed = seed
@@ -358,7 +363,7 @@ class RaftCluster:
         self.at(self.now_ms + self.draw(1, 5), target, deliver)
 
     def probe(self, sender: Member, node_id: int) -> None:
-        """A look at what is to vote; it answers if it lives and can be reached."""
+        """Simulate ApiVersions to a prospective voter, which responds if it is up and reachable."""
         target = self.members[node_id]
         is_cut = {(sender.node_id, node_id), (node_id, sender.node_id)} & self.cut_links
         versions = KRAFT_VERSIONS if target.alive and not is_cut else None
@@ -373,7 +378,7 @@ class RaftCluster:
         token(message)
 
     def crash(self, node_id: int, *, power: bool) -> None:
-        """The process dies; peers notice by their broken connections."""
+        """Crash a node. Its peers notice that their connections to it have closed."""
         member = self.members[node_id]
         member.crash(power=power)
         connections, member.connections = member.connections, []
@@ -381,7 +386,7 @@ class RaftCluster:
             self.at(self.now_ms + self.draw(1, 3), sender, broken)
 
     def wipe(self, node_id: int) -> None:
-        """Its disk is lost, and its process starts on an empty one."""
+        """Crash a node and restart it with an empty disk."""
         member = self.members[node_id]
         self.crash(node_id, power=False)
         member.log, member.quorum_state = MemoryLog(), ElectionState()
@@ -400,7 +405,7 @@ class RaftCluster:
     def heal(self) -> None:
         self.cut_links.clear()
 
-    # --- work and checks
+    # --- operations and invariants
 
     def append(self, payload: bytes) -> bool:
         leader = self.leader()
@@ -424,13 +429,13 @@ class RaftCluster:
         return RemoveRaftVoterRequest(voter_id=node_id, voter_directory_id=_directory(node_id))
 
     def change_voters(self, request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> None:
-        """Ask the leader, if there is one; what it says is noted."""
+        """Send a voter change request to the leader, if there is one."""
         leader = self.leader()
         if leader is not None:
             leader.ask(request)
 
     def raise_kraft_version(self) -> bool:
-        """Make the voters records, if the leader knows enough of them."""
+        """Upgrade to kraft.version 1, and return False if no leader can do that now."""
         leader = self.leader()
         if (
             leader is None
@@ -447,7 +452,7 @@ class RaftCluster:
             leader.step(ResignRequested())
 
     def tell(self, what: str) -> None:
-        """Note what has happened, for transcripts."""
+        """Log an event, for tests that compare transcripts."""
         self.events.append(f"{self.now_ms:5} ms  {what}")
 
     def elected(self, member: Member, epoch: int) -> None:
@@ -458,8 +463,10 @@ class RaftCluster:
         self.when_elected(member)
 
     def voters_change(self, leader: Member, epoch: int) -> None:
-        """A leader is about to write another set of voters. If the last one, or everything of its
-        epoch, may still be cut, two leaders can build on one set what has no majority in common.
+        """Check that a leader may write a new voter set.
+
+        The previous voter set and a record of the leader's epoch must be committed. Otherwise two
+        leaders could derive voter sets whose majorities do not overlap.
         """
         if leader.history().offset >= self.committed_end:
             raise Violation(f"node {leader.node_id}: the change of voters before is not committed")
@@ -487,7 +494,7 @@ class RaftCluster:
 
 @lru_cache(maxsize=10_000)
 def _changes_in(batch: bytes) -> list[tuple[int, VoterSet | None, int | None]]:
-    """What a batch says of the voters. Whole logs are asked at every step, hence the cache."""
+    """Return the voter set changes in a batch. It is cached because each step scans whole logs."""
     return voter_set_changes(memoryview(batch)) if read_header(batch).is_control else []
 
 
@@ -500,7 +507,7 @@ def batch_count(cluster: RaftCluster) -> int:
 
 
 def weather(cluster: RaftCluster) -> None:
-    """One thing goes wrong, or right again."""
+    """Inject or heal one random fault."""
     draw = cluster.random.random()
     victim = cluster.members[int(cluster.random.random() * len(cluster.members))]
     if draw < 0.25:
@@ -535,7 +542,7 @@ def storm(seed: int) -> RaftCluster:
 
 
 def settle(cluster: RaftCluster) -> None:
-    """The faults have stopped: there is a leader again, and all commit what it is given."""
+    """After the faults, check that a leader is elected and that all nodes commit new records."""
     for _ in range(100):
         cluster.run(cluster.now_ms + 100)
         if cluster.append(b"at last"):

@@ -1,8 +1,8 @@
-"""Storms while administrators change who votes: halves of a quorum, each with a leader for a while.
+"""Injects network partitions and crashes into a Raft cluster while its voter set changes.
 
-Two leaders that each change the same set by one voter can end with majorities that have nobody in
-common, if the set is even. So some storms begin with four voters, whoever leads is asked for
-changes, new leaders at once, and the network splits anew in the moment of an election.
+If two leaders each change the same even-sized voter set by one voter, their majorities may not
+overlap. To provoke that, some runs start with four voters, every leader is asked for changes right
+after its election, and the network is partitioned again during elections.
 """
 
 from harness.raft_cluster import ROUNDS as UPGRADE_ROUNDS
@@ -13,7 +13,7 @@ _CHANGES = 6
 
 
 def storm_with_changes(seed: int) -> RaftCluster:
-    """A storm over five nodes, of which three or four vote at first."""
+    """Run random faults and voter changes on five nodes, of which three or four vote at first."""
     cluster = RaftCluster(seed, 5, voters=3 + seed % 2)
     for member in cluster.members:
         member.start()
@@ -45,14 +45,14 @@ def storm_with_changes(seed: int) -> RaftCluster:
 
 
 def start_all(cluster: RaftCluster) -> None:
-    """Whoever is down comes back."""
+    """Restart all nodes that are down."""
     for member in cluster.members:
         if not member.alive:
             member.start()
 
 
 def split(cluster: RaftCluster) -> None:
-    """Two sides that do not hear each other, or none."""
+    """Heal the network, and then usually partition it into two random sides."""
     cluster.heal()
     if cluster.random.random() < 0.7:
         side = [m.node_id for m in cluster.members if cluster.random.random() < 0.5]
@@ -60,7 +60,7 @@ def split(cluster: RaftCluster) -> None:
 
 
 def change_voters(cluster: RaftCluster, leader: Member) -> None:
-    """An administrator wants some voter to go, or some other node to vote."""
+    """Ask a leader to remove a random node if it is a voter, and to add it otherwise."""
     node_id = int(cluster.random.random() * len(cluster.members))
     if node_id in leader.node.voters:
         leader.ask(cluster.remove_request(node_id))
@@ -71,7 +71,7 @@ def change_voters(cluster: RaftCluster, leader: Member) -> None:
 
 
 def storm_over_an_upgrade(seed: int) -> RaftCluster:
-    """A storm in which configured voters become records, and change as soon as they have."""
+    """Run random faults and voter changes while a static quorum is upgraded to a dynamic one."""
     cluster = RaftCluster(seed, 3 + seed % 3)
     for member in cluster.members:
         member.start()
@@ -89,7 +89,7 @@ def storm_over_an_upgrade(seed: int) -> RaftCluster:
 
 
 def _ask_whoever_leads(cluster: RaftCluster) -> None:
-    """An administrator adds or removes some node, whether or not it makes sense."""
+    """Ask the leader to add or remove a random node, even if the request makes no sense."""
     node_id = int(cluster.random.random() * len(cluster.members))
     if cluster.random.random() < 0.5:
         request = cluster.add_request(node_id)

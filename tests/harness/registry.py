@@ -1,4 +1,4 @@
-"""A real schema registry as a child process: Apicurio's, in memory, with Confluent's API."""
+"""Runs Apicurio Registry as a child process, with in-memory storage and Confluent's API."""
 
 import subprocess
 import tempfile
@@ -18,7 +18,7 @@ _API = "/apis/ccompat/v6"
 
 
 def install() -> None:
-    """Fetch it with Maven unless it is there."""
+    """Download the registry with Maven if necessary."""
     if _JAR.exists():
         return
     HOME.parent.mkdir(exist_ok=True)
@@ -32,7 +32,7 @@ def install() -> None:
 
 @contextmanager
 def running_registry(directory: Path) -> Iterator[str]:
-    """Yields its URL."""
+    """Start a registry and yield its URL."""
     install()
     port, log = free_port(), directory / "registry.log"
     address = (f"-Dquarkus.http.port={port}", "-Dquarkus.http.host=127.0.0.1")

@@ -1,6 +1,7 @@
-"""A registry in the test's loop, for what Apicurio's lacks: contexts, deletion, GUIDs and lag.
+"""A fake schema registry for features that Apicurio lacks: contexts, deletion, GUIDs and lag.
 
-It finds things by the rules of confluentinc/schema-registry, and takes every schema as it comes.
+It runs in the test's event loop, follows the lookup rules of confluentinc/schema-registry, and
+accepts any schema without validation.
 """
 
 import json
@@ -19,7 +20,7 @@ Version = dict[str, Any]
 
 
 class StandIn:
-    """`versions` are its answers. The next `lagging_reads` reads find nothing."""
+    """The fake registry. It serves `versions`, but the next `lagging_reads` reads find nothing."""
 
     def __init__(self) -> None:
         self.url = ""
@@ -36,7 +37,7 @@ class StandIn:
         schema_type: str = "AVRO",
         references: Sequence[SchemaReference] = (),
     ) -> Version:
-        """Register a schema, given as text or as a document."""
+        """Register a schema, given as text or as a JSON document."""
         self._count += 1
         ids = [each["id"] for each in self.versions if _same_context(each["subject"], subject)]
         version = {
@@ -52,7 +53,7 @@ class StandIn:
         return version
 
     async def answer(self, request: web.BaseRequest) -> web.Response:
-        """The handler of all requests."""
+        """Handle any HTTP request."""
         self.requests.append(request.raw_path)
         path, body = request.url.parts[1:], await request.json() if request.body_exists else None
         if path[0] not in ("subjects", "schemas") or (path[1] == "guids" and not self.knows_guids):
@@ -96,7 +97,7 @@ def _in_any_context(versions: list[Version], subject: str) -> list[Version]:
 
 @asynccontextmanager
 async def standing_in(**options: Any) -> AsyncIterator[tuple[StandIn, SchemaRegistry]]:
-    """Yields it, and a client with these options."""
+    """Yield a fake registry, and a client for it that is created with `options`."""
     stand_in = StandIn()
     async with RawTestServer(stand_in.answer, host="127.0.0.1") as server:
         stand_in.url = str(server.make_url("/"))
@@ -105,17 +106,17 @@ async def standing_in(**options: Any) -> AsyncIterator[tuple[StandIn, SchemaRegi
 
 
 def framed(version: Version, payload: bytes) -> bytes:
-    """A payload behind the version's schema id."""
+    """Prefix a payload with the magic byte and the version's schema id."""
     return int.to_bytes(version["id"], 5) + payload
 
 
 async def write(serializer: Serializer[Any], data: Any, topic: str = "t") -> bytes:
-    """What a producer sends as a value."""
+    """Serialize `data` as a producer would serialize a record's value."""
     return (await serializer.bind(SerializationContext(topic, "value")))(data)
 
 
 async def read(deserializer: Deserializer[Any], data: bytes, topic: str = "t") -> Any:
-    """What a consumer makes of a value."""
+    """Deserialize `data` as a consumer would deserialize a record's value."""
     context = SerializationContext(topic, "value")
     await deserializer.prepare([data], context)
     return deserializer.deserialize(data, context)

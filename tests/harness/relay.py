@@ -1,4 +1,4 @@
-"""A relay in front of one real broker, which loses or holds the messages that a test names."""
+"""A proxy in front of a real broker that can hold back requests and drop responses."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ _DESCRIBE_THE_BROKER = (ApiKey.METADATA, ApiKey.FIND_COORDINATOR, ApiKey.API_VER
 
 
 class Relay:
-    """Passes one request at a time for each connection, so it does not suit acks=0."""
+    """The proxy. It forwards one request at a time per connection, so it does not
+    support acks=0.
+    """
 
     def __init__(self, broker: RunningBroker) -> None:
         self.bootstrap = ""
         self.versions: dict[ApiKey, int] = {}
-        """Of the requests seen so far."""
+        """The version of the latest request for each API."""
         self.responses_to_lose: Counter[ApiKey] = Counter()
         self._broker = broker
         self._replacements: dict[bytes, bytes] = {}
@@ -44,11 +46,11 @@ class Relay:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def hide_feature(self, name: str) -> None:
-        """Make the broker look like one from before this feature."""
+        """Remove a feature from the broker's responses, to imitate an older broker."""
         self._replacements[name.encode()] = b"x" * len(name)
 
     def hold(self, *apis: ApiKey) -> None:
-        """Keep these requests from the broker until `release`."""
+        """Hold back requests for these APIs until `release` is called."""
         self._held.update(apis)
 
     async def until_holding(self, api: ApiKey) -> None:

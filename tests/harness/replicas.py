@@ -1,4 +1,4 @@
-"""Whether the replicas of a partition are the same, byte by byte, in the files of their nodes."""
+"""Compares the segment files of a partition's replicas byte for byte."""
 
 import struct
 from collections.abc import Iterable, Iterator
@@ -19,21 +19,21 @@ class StoredBatch(NamedTuple):
 
 
 def stored_batches(log_dir: Path, topic: str, partition: int) -> Iterator[StoredBatch]:
-    """The whole batches of a replica; segments may end wherever its node let them."""
+    """Yield the complete batches of a replica, regardless of where its segments are split."""
     for path in segment_files(log_dir, topic, partition):
         data, position = path.read_bytes(), 0
         while position + _HEAD_BYTES <= len(data):
             base_offset, length = _HEAD.unpack_from(data, position)
             end = position + _HEAD_BYTES + length
             if length <= 0 or end > len(data):
-                break  # What a kill left of the last one.
+                break  # A kill has left the last batch incomplete.
             (delta,) = struct.unpack_from(">i", data, position + _LAST_OFFSET_DELTA_AT)
             yield StoredBatch(base_offset, base_offset + delta, data[position:end])
             position = end
 
 
 def assert_equal(log_dirs: Iterable[Path], topic: str, partition: int, high_watermark: int) -> None:
-    """All replicas hold the same batches below the high watermark, and reach it."""
+    """Assert that all replicas reach the high watermark and hold the same batches below it."""
     first: list[StoredBatch] | None = None
     for log_dir in log_dirs:
         found = [

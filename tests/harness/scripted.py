@@ -1,6 +1,7 @@
-"""A cluster that answers as a test says, over real sockets: what no real one does at a command.
+"""A fake cluster on real sockets whose responses a test can script.
 
-A produce is stored as a broker would: in order per producer and epoch, a repeated batch once.
+By default it stores produced batches as a broker would: in sequence for each producer and epoch,
+and without duplicates.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ from minikafka.records.record import decode_records
 
 TOPIC = "t"
 Answer = Message | None
-"""None closes the connection."""
+"""A scripted response. None closes the connection instead."""
 
 
 class ScriptedNode:
-    """One broker: a port, the requests it has got, and what it does with them."""
+    """One fake broker. `asked` counts the requests that it has received for each API."""
 
     def __init__(self, cluster: ScriptedCluster, node_id: int) -> None:
         self.cluster = cluster
@@ -48,12 +49,12 @@ class ScriptedNode:
         self.port = 0
         self.asked: Counter[ApiKey] = Counter()
         self.answers: dict[ApiKey, Callable[[Any], Answer]] = {}
-        """By api, instead of what the cluster does."""
+        """Handlers that replace the cluster's default response for an API."""
         self._server: asyncio.Server | None = None
         self._serving: dict[asyncio.Task[None], None] = {}
 
     async def start(self, tls: ssl.SSLContext | None = None) -> None:
-        """On another port each time."""
+        """Start listening on a new port."""
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=tls)
         self.port = self._server.sockets[0].getsockname()[1]
 
@@ -98,7 +99,7 @@ class ScriptedNode:
 
 
 class ScriptedCluster:
-    """Two nodes and one topic of one partition; `leader` is what metadata tells."""
+    """Two fake brokers and a topic with one partition. Metadata names `leader` as its leader."""
 
     def __init__(self) -> None:
         self.nodes = [ScriptedNode(self, 0), ScriptedNode(self, 1)]
@@ -106,9 +107,11 @@ class ScriptedCluster:
         self.topic_error = ErrorCode.NONE
         self.stored: list[bytes | None] = []
         self.batches: list[BatchHeader] = []
-        """Of what was stored, in order."""
+        """The headers of the stored batches, in order."""
         self.expected: dict[tuple[int, int], int] = {}
-        """The next sequence number of a (producer id, epoch); emptied, all is forgotten."""
+        """The next sequence number for each producer id and epoch. Clear it to forget all
+        producers.
+        """
         self._moved = asyncio.Condition()
 
     @property
@@ -116,7 +119,7 @@ class ScriptedCluster:
         return [f"127.0.0.1:{node.port}" for node in self.nodes]
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Wait for what requests bring about."""
+        """Wait until `condition` is true. It is checked after every request, without polling."""
         async with self._moved:
             await self._moved.wait_for(condition)
 
@@ -141,7 +144,7 @@ class ScriptedCluster:
                 raise AssertionError(f"nobody has said what {other.name} is answered")
 
     def store(self, request: ProduceRequest) -> ProduceResponse:
-        """As a leader does."""
+        """Store a produced batch, checking its sequence number as a leader does."""
         batch = records_of(request)
         header = read_header(batch)
         identity = (header.producer_id, header.producer_epoch)

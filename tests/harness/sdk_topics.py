@@ -1,4 +1,4 @@
-"""Topics for tests of the SDK's producing side: created under unique names, and read back."""
+"""Creates uniquely named topics for the SDK's tests, and reads their records back."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -14,7 +14,7 @@ _END = b"end of the test's records"
 
 
 def ask_admin(bootstrap: str, question: Callable[[Admin], Awaitable[T]]) -> T:
-    """For a test that has no event loop."""
+    """Run `question` with a new admin client, for a test that has no event loop."""
 
     async def ask() -> T:
         async with Admin(bootstrap) as admin:
@@ -33,7 +33,7 @@ async def new_topic(
 
 
 async def committed_records(broker: RunningBroker, topic: str) -> list[ConsumerRecord]:
-    """What a read_committed consumer sees, once the transactions that are open have ended."""
+    """Return the records that a read_committed consumer sees after all open transactions end."""
     async with asyncio.timeout(30):
         async with Producer(broker.bootstrap) as producer:
             ends = {

@@ -1,4 +1,4 @@
-"""Reading a partition's files with nothing but the format's fixed positions."""
+"""Reads a partition's segment files by fixed byte positions, without minikafka's own decoder."""
 
 import struct
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ def segment_files(log_dir: Path, topic: str, partition: int = 0) -> list[Path]:
 
 
 def stored_codecs(log_dir: Path, topic: str, partition: int = 0) -> set[str]:
-    """The compression of every batch on disk, by Kafka's names."""
+    """Return the names of the compression codecs of the batches on disk."""
     return {
         CODECS[attributes & 0x07]
         for path in segment_files(log_dir, topic, partition)

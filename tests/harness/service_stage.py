@@ -1,4 +1,4 @@
-"""A topic of numbered records, and services that read it."""
+"""A fixture for tests of the SDK's `Service`: a topic of numbered records and its consumers."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -16,7 +16,7 @@ QUICK = {"commit_interval_ms": 10, "heartbeat_interval_ms": 50, "fetch_max_wait_
 
 @dataclass
 class Stage:
-    """A topic whose values count up, and a handler that waits at the `blocked` ones."""
+    """A topic whose values count up, and a handler that blocks on the values in `blocked`."""
 
     broker: RunningBroker
     topic: str = ""
@@ -58,7 +58,7 @@ class Stage:
 
 @asynccontextmanager
 async def staged(broker: RunningBroker) -> AsyncIterator[Stage]:
-    """A stage whose services are cancelled at the end."""
+    """Yield a Stage, and cancel its services on exit."""
     stage = Stage(broker)
     try:
         yield stage

@@ -1,5 +1,7 @@
-"""A queue and its workers over raw requests. The leader never asks who is a member, so they join no
-group: the queue's states are initialized at the share coordinator directly.
+"""Share group workers that send raw ShareFetch and ShareAcknowledge requests.
+
+A partition leader does not check group membership, so these workers never join the group. The share
+partitions are initialized directly at the share coordinator instead.
 """
 
 import asyncio
@@ -29,9 +31,9 @@ from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
 T = TypeVar("T")
 Said = tuple[int, int, int | list[int]]
-"""(first offset, last offset, the type or one for each)"""
+"""An acknowledgement: the first offset, the last offset, and one type or a type per offset."""
 Acquired = list[tuple[int, int, int]]
-"""(first offset, last offset, delivery count)"""
+"""Acquired ranges, each with its first offset, last offset and delivery count."""
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 SETTINGS = {
@@ -43,7 +45,7 @@ SETTINGS = {
 
 
 class Queue:
-    """A topic and the share group of its name; a context that closes the connections it makes."""
+    """A topic and a share group with the same name. Leaving the context closes its connections."""
 
     def __init__(self, bootstrap: str, name: str) -> None:
         self.bootstrap = bootstrap
@@ -62,7 +64,10 @@ class Queue:
     async def create(
         self, topic: NewTopic | None = None, start_offset: int = 0, **configs: str | int
     ) -> None:
-        """`configs` are the group's, without their `share.` and with underscores."""
+        """Create the topic and initialize its share partitions.
+
+        `configs` are group configs, without the `share.` prefix and with underscores for dots.
+        """
         async with Admin(self.bootstrap) as admin:
             await admin.create_topic(topic or NewTopic(self.name, 1))
         await self.configure(**configs)
@@ -79,7 +84,7 @@ class Queue:
         await asyncio.sleep(0.5)
 
     async def put(self, *sizes: int, partition: int = 0) -> None:
-        """A batch of each size."""
+        """Produce one batch for each of the given record counts."""
         async with Producer(self.bootstrap) as producer:
             await producer.partitions(self.name)
             for size in sizes:
@@ -90,7 +95,7 @@ class Queue:
         return self._channels[-1]
 
     async def ask(self, request: Message, address: tuple[str, int] | None = None) -> Any:
-        """By default of the first bootstrap server."""
+        """Send a request to `address`, by default to the first bootstrap server."""
         host, port = address or self.bootstrap.split(",")[0].split(":")
         channel = await self.connect(host, int(port))
         response = await channel.call(request, response_class(request.api_key), 60)
@@ -102,7 +107,7 @@ class Queue:
         return metadata.brokers, metadata.topics[0]
 
     async def worker(self) -> "Worker":
-        """One that is connected to the leader of the first partition."""
+        """Return a new worker that is connected to the leader of the first partition."""
         brokers, topic = await self._describe()
         first = min(topic.partitions, key=lambda each: each.partition_index)
         (leader,) = (each for each in brokers if each.node_id == first.leader_id)
@@ -118,7 +123,9 @@ class Queue:
         return found.coordinators[0]
 
     async def ask_coordinator(self, api_key: ApiKey, data: Any) -> Any:
-        """The result for the partition of `data`."""
+        """Send a state request to the share coordinator, and return the result for `data`'s
+        partition.
+        """
         api = STATE_APIS[api_key]
         topics = [api.topic(topic_id=self.topic_id, partitions=[data])]
 
@@ -139,14 +146,16 @@ class Queue:
         )
 
     async def store(self, start_offset: int, *batches: tuple[int, ...], **fields: Any) -> int:
-        """Write as a former leader of the first partition; the error code."""
+        """Write the first partition's state as a previous leader would, and return the
+        error code.
+        """
         fields.setdefault("state_epoch", 1)
         data = write.PartitionData(start_offset=start_offset, **fields)
         data.state_batches = [write.StateBatch(**StateBatch(*each)._asdict()) for each in batches]
         return int((await self.ask_coordinator(ApiKey.WRITE_SHARE_GROUP_STATE, data)).error_code)
 
     async def finished(self) -> int:
-        """How many offsets of the first partition are stored as finished."""
+        """Return how many offsets of the first partition the coordinator has stored as finished."""
         stored = await self.ask_coordinator(
             ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, summary.PartitionData()
         )
@@ -154,7 +163,7 @@ class Queue:
 
 
 class Worker:
-    """Has a share session, whose `epoch` it counts. `response` is the last that it has got."""
+    """A worker with one share session. `response` is the last response that it received."""
 
     def __init__(self, queue: Queue, member_id: str, channel: Channel) -> None:
         self.queue = queue
@@ -165,16 +174,16 @@ class Worker:
 
     @property
     def partitions(self) -> list[Any]:
-        """Those of `response`."""
+        """The partitions in the last response."""
         return [each for topic in self.response.responses for each in topic.partitions]
 
     @property
     def carried(self) -> list[int]:
-        """The base offsets of the batches in `response`."""
+        """The base offsets of the batches in the last response."""
         return [h.base_offset for each in self.partitions for _, h in walk(each.records)]
 
     async def fetch(self, *said: Said, partitions: Sequence[int] = (0,), **fields: Any) -> Acquired:
-        """One ShareFetch; what it has acquired, equal neighbours joined."""
+        """Send one ShareFetch and return the acquired ranges, merging equal adjacent ones."""
         batches = _batches(share_fetch, said)
         named = [
             share_fetch.FetchPartition(partition_index=index, acknowledgement_batches=batches)
@@ -192,11 +201,14 @@ class Worker:
         return acquired
 
     async def take(self, **fields: Any) -> Acquired:
-        """Fetch until something comes."""
+        """Fetch until some records are acquired, and return their ranges."""
         return await eventually(lambda: self.fetch(**fields))
 
     async def acknowledge(self, *said: Said, **fields: Any) -> ErrorCode:
-        """One ShareAcknowledge for the first partition; its error, or that of the whole."""
+        """Send one ShareAcknowledge for the first partition.
+
+        Return the response's top-level error, or else the partition's error.
+        """
         named = share_acknowledge.AcknowledgePartition(
             acknowledgement_batches=_batches(share_acknowledge, said)
         )
@@ -226,7 +238,7 @@ def _batches(messages: Any, said: Sequence[Said]) -> list[Any]:
 def queue_scenario(
     *, simulated: str | None = None, settings: Mapping[str, str] | None = None
 ) -> Callable[[Body], Callable[..., None]]:
-    """As `scenario`, of `async def body(queue, world, ...)`."""
+    """Work like `scenario`, for a function `async def body(queue, world, ...)`."""
 
     def decorate(body: Body) -> Callable[..., None]:
         async def with_queue(world: World, **fixtures: object) -> None:

@@ -1,4 +1,4 @@
-"""A file system of a few megabytes that a test may fill: a tmpfs, which root may mount."""
+"""A small tmpfs that a test can fill up. Mounting it needs root."""
 
 import errno
 import os
@@ -15,7 +15,7 @@ SETTLING_S = 0.5
 
 
 class SmallDisk:
-    """A mounted file system with a filler file that takes the room away and gives it back."""
+    """A mounted file system whose free space is controlled by a filler file."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -27,7 +27,7 @@ class SmallDisk:
         return status.f_bavail * status.f_frsize
 
     def fill(self, leave_bytes: int = 0) -> None:
-        """Take all but about `leave_bytes`, also what files that are being replaced give back."""
+        """Use up all but about `leave_bytes`, including space that the broker frees meanwhile."""
         settled = time.monotonic() + SETTLING_S
         with self._filler.open("ab") as filler:
             while time.monotonic() < settled:
@@ -38,18 +38,18 @@ class SmallDisk:
                 try:
                     os.posix_fallocate(filler.fileno(), os.fstat(filler.fileno()).st_size, rest)
                 except OSError as error:
-                    if error.errno != errno.ENOSPC:  # somebody was faster: look again
+                    if error.errno != errno.ENOSPC:  # ENOSPC means that another writer was faster.
                         raise
                 settled = time.monotonic() + SETTLING_S
 
     def empty(self) -> None:
-        """Give back what `fill` took."""
+        """Free the space that `fill` has used."""
         self._filler.unlink()
 
 
 @contextmanager
 def small_disk(path: Path, size_bytes: int) -> Iterator[SmallDisk]:
-    """Mount one at `path`; skips the test where that is not allowed."""
+    """Mount a tmpfs at `path`. Skip the test if mounting is not permitted."""
     path.mkdir(parents=True)
     mount = ["mount", "-t", "tmpfs", "-o", f"size={size_bytes}", "tmpfs", str(path)]
     try:

@@ -1,7 +1,8 @@
-"""Stands in for `systemctl` where no systemd runs: `python systemctl.py UNIT_FILE VERB …`.
+"""A stand-in for `systemctl` on machines without systemd: `python systemctl.py UNIT_FILE VERB`.
 
-It starts the unit's command as its user and with its limit of files, waits for READY=1 if its type
-is notify, and fails if a stop does not end in time. It knows nothing of sandboxes and restarts.
+It starts the unit's command with the unit's user and open file limit, waits for READY=1 if the
+unit's type is notify, and fails if the service does not stop in time. It does not implement
+sandboxing or automatic restarts.
 """
 
 import os
@@ -23,7 +24,7 @@ POLL_S = 0.02
 
 
 def read_unit(unit: Path) -> dict[str, str]:
-    """The last value of each key, drop-ins included."""
+    """Return the last value of each key in a unit file and its drop-in files."""
     files = [unit, *sorted(unit.with_suffix(".service.d").glob("*.conf"))]
     lines = (line for file in files for line in file.read_text().splitlines())
     return dict(line.split("=", 1) for line in lines if "=" in line)
@@ -49,7 +50,8 @@ def start(unit: Path) -> None:
             cwd="/",
             env=os.environ | {"NOTIFY_SOCKET": f"@minikafka-test-{os.getpid()}"},
             umask=int(values["UMask"], 8),
-            **({} if user.pw_uid == os.geteuid() else as_user),  # type: ignore[call-overload]  # by name
+            # keywords
+            **({} if user.pw_uid == os.geteuid() else as_user),  # type: ignore[call-overload]
         )
         unit.with_suffix(".pid").write_text(str(process.pid))
         if values["Type"] != "notify":

@@ -1,4 +1,4 @@
-"""Transactional producers of every foreign client, a process each that does what it is told."""
+"""Runs transactional producers of the third-party clients as processes that follow commands."""
 
 from harness import go, java_programs, node
 from harness.client_process import ClientProcess, python_command
@@ -15,7 +15,7 @@ PROGRAMS = {
 
 
 class TransactionalProducer(ClientProcess):
-    """Its commands are described in `tests/interop/members/go/producer.go`."""
+    """A producer process. `tests/interop/members/go/producer.go` describes its commands."""
 
     def __init__(
         self, library: str, bootstrap: str, transactional_id: str, topic: str, group: str
@@ -24,10 +24,10 @@ class TransactionalProducer(ClientProcess):
         super().__init__(PROGRAMS[library](), settings | {"client": transactional_id})
 
     def do(self, *commands: str) -> None:
-        """One after the other; each must succeed."""
+        """Run the commands in order, and assert that each succeeds."""
         for command in commands:
             assert self.refusal(command) is None, f"{command}: {self.story()}"
 
     def refusal(self, command: str) -> str | None:
-        """The library's error, None if the command succeeds."""
+        """Run a command, and return the library's error message, or None if it succeeds."""
         return self.ask(command, "done", "refused").get("message")

@@ -1,6 +1,7 @@
-"""Transcripts: lines with `> ` are what happens, those below them what must follow.
+"""Runs transcript tests.
 
-Empty lines and comments (`#`) stay where they are.
+In a transcript, a line that starts with `> ` is a command, and the lines below it are the expected
+output. Empty lines and `#` comments are preserved.
 """
 
 from __future__ import annotations
@@ -12,15 +13,15 @@ if TYPE_CHECKING:
 
 
 class Stage(Protocol):
-    """What a room's transcripts are played on."""
+    """The object that executes a transcript's commands."""
 
     def play(self, command: str) -> list[str]:
-        """The lines that follow a command."""
+        """Execute a command and return its output lines."""
         ...
 
 
 def played(stage: Stage, text: str) -> str:
-    """The transcript `text` as it turns out now."""
+    """Execute the commands of a transcript, and return the transcript with the actual output."""
     lines: list[str] = []
     for line in text.splitlines():
         if line.startswith("> "):
@@ -31,6 +32,6 @@ def played(stage: Stage, text: str) -> str:
 
 
 def assert_is_what_happens(stage: Stage, path: Path) -> None:
-    """The transcript in this file says what happens, to the letter."""
+    """Assert that the transcript in `path` matches the actual output exactly."""
     expected = path.read_text()
     assert played(stage, expected) == expected

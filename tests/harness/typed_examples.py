@@ -1,6 +1,7 @@
-"""For `make check`: mypy --strict and pyright (strict) on the SDK's documented examples.
+"""Type-checks the examples in the SDK's documentation with mypy and pyright, both in strict mode.
 
-They are checked in a directory of their own, against the installed package, as a user's code is.
+`make check` runs this. The examples are checked in a separate directory against the installed
+package, as a user's code would be.
 """
 
 import json
@@ -63,7 +64,7 @@ async def awaited(bootstrap: str) -> None:
 
 
 def main() -> int:
-    os.environ["PYRIGHT_PYTHON_IGNORE_WARNINGS"] = "1"  # or it asks PyPI for a newer version
+    os.environ["PYRIGHT_PYTHON_IGNORE_WARNINGS"] = "1"  # Skip the version check on PyPI.
     docs = PROJECT / "docs"
     with tempfile.TemporaryDirectory() as directory:
         for page in (docs / "client.md", *docs.glob("client/*.md")):

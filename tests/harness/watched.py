@@ -1,4 +1,4 @@
-"""A controller's watch over one other broker, number 1 of an image."""
+"""A fixture for tests of the controller's liveness check, which watches broker 1."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from minikafka.server.metadata.image import MetadataImage
 
 
 class Watched:
-    """`news` is who has gone, and in which epoch."""
+    """Watches broker 1. `news` receives the id and the epoch of each broker that is found dead."""
 
     def __init__(self, scope: Scope, host: str = "127.0.0.1") -> None:
         self.news: asyncio.Queue[tuple[int, int]] = asyncio.Queue()

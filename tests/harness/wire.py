@@ -1,6 +1,6 @@
-"""Just enough of Kafka's wire, by hand, to ask a broker questions without any client library.
+"""A minimal hand-written Kafka protocol client, for querying a broker without a client library.
 
-It knows nothing of minikafka's own codec, so that a mistake there cannot hide itself here.
+It does not use minikafka's codec, so a mistake in that codec cannot cancel itself out here.
 """
 
 import socket
@@ -34,7 +34,7 @@ T = TypeVar("T")
 
 
 class AnswerError(Exception):
-    """An answer with an error code, where the question allows none."""
+    """A response had an unexpected error code."""
 
     def __init__(self, what: str, code: int) -> None:
         super().__init__(f"{what} answers error {code}")
@@ -76,7 +76,7 @@ def uvarint(value: int) -> bytes:
 
 
 def string(value: str) -> bytes:
-    """A string before flexible versions: int16 length."""
+    """Encode a string with an int16 length, as non-flexible versions do."""
     data = value.encode()
     return struct.pack(">h", len(data)) + data
 
@@ -89,14 +89,14 @@ def compact_string(value: str) -> bytes:
 def request(
     api_key: int, version: int, body: bytes, *, flexible: bool = False, correlation_id: int = 0
 ) -> bytes:
-    """A whole frame, size prefix included; header v2 for flexible versions, v1 before."""
+    """Build a request frame with its size prefix. Flexible versions use header v2, others v1."""
     header = struct.pack(">hhih", api_key, version, correlation_id, len(_CLIENT_ID)) + _CLIENT_ID
     payload = header + (b"\0" if flexible else b"") + body
     return struct.pack(">i", len(payload)) + payload
 
 
 class Reader:
-    """A position in an answer; every method reads one value and moves on."""
+    """Reads values from a response. Each method advances the position."""
 
     __slots__ = ("data", "position")
 
@@ -111,7 +111,7 @@ class Reader:
         return value
 
     def expect_success(self, what: str) -> None:
-        """Read an error code. Raises AnswerError unless it is 0."""
+        """Read an error code, and raise AnswerError unless it is NONE."""
         if code := self.unpack("h"):
             raise AnswerError(what, code)
 
@@ -141,7 +141,7 @@ class Reader:
 
 
 class Wire:
-    """One blocking connection to a broker."""
+    """A blocking connection to a broker."""
 
     def __init__(self, host: str, port: int, timeout_s: float = SOCKET_TIMEOUT_S) -> None:
         self.socket = socket.create_connection((host, port), timeout_s)
@@ -154,7 +154,7 @@ class Wire:
         self.socket.close()
 
     def ask(self, frame: bytes) -> Reader:
-        """Send a frame and read the answer, positioned behind its correlation id."""
+        """Send a frame, and return a reader positioned after the response's correlation id."""
         self.socket.sendall(frame)
         (size,) = struct.unpack(">i", self._receive(4))
         return Reader(self._receive(size), 4)
@@ -168,14 +168,14 @@ class Wire:
         return bytes(data)
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
-        """What the broker advertises: api key to lowest and highest version."""
+        """Return the lowest and the highest version that the broker advertises for each API key."""
         answer = self.ask(request(API_VERSIONS, 0, b""))
         answer.expect_success("ApiVersions")
         entries = range(answer.unpack("i"))
         return {answer.unpack("h"): (answer.unpack("h"), answer.unpack("h")) for _ in entries}
 
     def broker_ids(self) -> list[int]:
-        """The unfenced brokers (Metadata v10 for no topics)."""
+        """Return the ids of the unfenced brokers, using Metadata v10."""
         return self._metadata(None)[0]
 
     def describe_topic(self, name: str) -> TopicDescription:
@@ -217,7 +217,9 @@ class Wire:
     def create_topic(
         self, name: str, partitions: int = 1, configs: dict[str, str] | None = None
     ) -> None:
-        """CreateTopics v4, replication factor 1; returns once each partition can be written."""
+        """Create a topic with replication factor 1, and wait until every partition
+        accepts writes.
+        """
         settings = configs or {}
         body = struct.pack(">i", 1) + string(name) + struct.pack(">ihi", partitions, 1, 0)
         body += struct.pack(">i", len(settings))
@@ -251,10 +253,10 @@ class Wire:
         )
 
     def end_offset(self, topic: str, partition: int = 0) -> int:
-        """The high watermark (ListOffsets v1 for timestamp -1).
+        """Return a partition's high watermark, using ListOffsets v1.
 
-        Metadata may be ahead of the replica, after a start as after a creation: while the named
-        leader denies it, the question is asked again.
+        After a start or a topic creation, the metadata can name a leader before that leader serves
+        the partition. The request is therefore retried on NOT_LEADER_OR_FOLLOWER.
         """
         return retry_on_errors(lambda: self._end_offset(topic, partition), [NOT_LEADER_OR_FOLLOWER])
 

@@ -1,4 +1,4 @@
-"""The Kafka Streams application `tests/interop/members/streams/WordCount.java`, and its truth."""
+"""Runs the Kafka Streams application `members/streams/WordCount.java` and checks its output."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -17,7 +17,7 @@ QUICK_GROUPS = {
     "group.streams.initial.rebalance.delay.ms": "0",
     "transaction.state.log.num.partitions": "1",
 }
-"""Settings of a broker."""
+"""Broker settings that make streams groups assign their tasks quickly."""
 
 
 def command() -> list[str]:
@@ -25,7 +25,7 @@ def command() -> list[str]:
 
 
 def assert_counted(lines: Iterable[str], output: Iterable[str]) -> None:
-    """Each word's counts rise one by one to the number of times that it occurs."""
+    """Assert that each word's counts rise by one up to the number of its occurrences in `lines`."""
     counted: Counter[str] = Counter()
     for word, count in map(str.split, output):
         counted[word] += 1
@@ -34,8 +34,9 @@ def assert_counted(lines: Iterable[str], output: Iterable[str]) -> None:
 
 
 class WordCount(ClientProcess):
-    """Two threads in the streams group `name`. They read the topic of that name and write to the
-    only partition of `name`-output.
+    """The application, with two threads in the streams group `name`.
+
+    It reads the topic `name` and writes to the single partition of `<name>-output`.
     """
 
     def __init__(self, bootstrap: str, name: str, state: Path) -> None:
@@ -47,7 +48,7 @@ class WordCount(ClientProcess):
         super().__init__(command(), settings)
 
     def count(self, lines: list[str], partition: int) -> None:
-        """Write these lines, and see that all words so far are counted."""
+        """Produce these lines, and check that all words so far are counted correctly."""
         written = [contents.Written(None, line.encode()) for line in lines]
         contents.produce(self.bootstrap, self.client_id, written, partition=partition)
         self.lines += lines
@@ -56,7 +57,7 @@ class WordCount(ClientProcess):
         assert_counted(self.lines, self._counts())
 
     def wait_for_even_shares(self) -> None:
-        """Until the group is stable and each thread has two tasks, as two partitions give."""
+        """Wait until the group is stable and each thread has two tasks."""
 
         def are_even() -> bool:
             name = self.client_id

@@ -1,4 +1,4 @@
-"""Foreign clients and tools against a broker in a process of its own."""
+"""Fixtures for tests that run third-party clients and Kafka's tools against a broker process."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,7 +17,7 @@ LONGEST = {
     "test_stdlib_groups",
     "test_stdlib_lines",
 }
-"""These files go first, so that all processes end together."""
+"""These files run first, so that all pytest workers finish at about the same time."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -30,7 +30,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session", autouse=True)
 def foreign_tools() -> None:
-    """An absent tool fails every test here: skipping would hide that nothing was proved."""
+    """Fail every test if a tool is missing, because skipping would hide the lack of coverage."""
     kcat.executable()
     assert apache.installed(), "Apache Kafka's jars or Java 17 are absent; see `make interop`"
 

@@ -1,4 +1,4 @@
-"""`kafka-acls` gives, lists and takes rights, and a client gets what they say."""
+"""`kafka-acls` adds, lists and removes ACLs, and the broker enforces them."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
-    "allow.everyone.if.no.acl.found": "true",  # the tool and the node are ANONYMOUS, too
+    "allow.everyone.if.no.acl.found": "true",  # The tool and the node are also ANONYMOUS.
     "auto.create.topics.enable": "true",
 }
 

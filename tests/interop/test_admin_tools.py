@@ -1,4 +1,4 @@
-"""Kafka's administrators' tools: what they show and change on a healthy single node."""
+"""Runs Kafka's administration tools against a healthy single node."""
 
 import json
 import re
@@ -17,7 +17,7 @@ def at(broker: RunningBroker) -> tuple[str, str]:
 
 @pytest.fixture(scope="module")
 def orders(broker: RunningBroker) -> str:
-    """A topic of two partitions, records in one of them."""
+    """A topic with two partitions, one of which has records."""
     where = ("--bootstrap-server", broker.bootstrap)
     tool("kafka-topics", *where, "--create", "--topic", "orders", "--partitions", "2")
     records = [Keyed(b"one key", b"x" * 100)] * 20

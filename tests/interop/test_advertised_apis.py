@@ -1,4 +1,4 @@
-"""The ApiVersions of Apache Kafka itself, beside ours and beside the recording."""
+"""Compares a running Apache Kafka's ApiVersions with minikafka's and with the recording."""
 
 from harness.advertised import RECORDING, advertised, advertised_by_new_node
 from harness.broker import Software

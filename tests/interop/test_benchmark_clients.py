@@ -1,4 +1,4 @@
-"""The benchmark's programs for franz-go and Kafka's perf test account for every record."""
+"""The benchmark's franz-go program and its use of Kafka's perf test account for every record."""
 
 import subprocess
 from pathlib import Path
@@ -23,7 +23,7 @@ from bench.everyday.secured import TlsComparison
     ids=lambda load: load.name,
 )
 def test_a_small_load_gives_all_its_figures(load: Load, tmp_path: Path) -> None:
-    """The round that counts is not the first on its broker, and must not see the one before."""
+    """The measured round follows a warm-up on the same broker, and must not count its records."""
     assert load.client.install() is None
     load.warm_up_at_most_s = 0
     comparison = ClusterComparison({"broker": target()}, 1, tmp_path)

@@ -1,7 +1,7 @@
-"""One log directory, two brokers in turn: Apache Kafka starts on what minikafka wrote, and back.
+"""Apache Kafka and minikafka can each start on a log directory that the other has written.
 
-Each pass fills a broker, ends it, starts the other one on the same directory with the same
-server.properties, reads everything back, appends, ends it too, and starts the first one again.
+A test fills one broker, stops it, and starts the other software with the same directory and
+server.properties. It reads everything back, appends more, and then switches back.
 """
 
 from collections.abc import Iterator
@@ -25,22 +25,23 @@ from minikafka.protocol.messages.delete_records import (
 
 MIB = 1 << 20
 CLIENTS_AT_ONCE = 10
-"""A new client of librdkafka spends half a second waiting for its own timers."""
+"""Clients run in parallel, because each new librdkafka client idles for half a second."""
 GROUPS = ("readers", "keepers")
-"""Java's hash of the second is negative: it has to be sought where the other broker put it."""
+"""The second name has a negative Java hash code, which both brokers must map to the same partition.
+"""
 LOG_START = 2_345
-"""Where `segments` begins after DeleteRecords: in the middle of a segment and of a batch."""
+"""The log start offset of the topic `segments`, in the middle of a segment and of a batch."""
 
 SETTINGS = {
-    "broker.session.timeout.ms": "2000",  # a killed broker's, that the next one waits for
+    "broker.session.timeout.ms": "2000",  # The next broker waits for a killed broker's session.
     "broker.heartbeat.interval.ms": "500",
     "log.cleaner.backoff.ms": "300",
     "log.flush.start.offset.checkpoint.interval.ms": "300",
     "log.flush.offset.checkpoint.interval.ms": "300",
-    "log.initial.task.delay.ms": "100",  # Kafka's own: its checkpoints begin after 30 s else
+    "log.initial.task.delay.ms": "100",  # Otherwise Kafka's checkpoints start after 30 s.
 }
 
-# Killed in one direction, stopped in the other: each of them takes over both kinds of directory.
+# One direction stops cleanly and the other kills, so each software opens both kinds of directory.
 WAYS = [
     pytest.param(Software.MINIKAFKA, Software.APACHE, "stopped", id="minikafka-kafka-minikafka"),
     pytest.param(Software.APACHE, Software.MINIKAFKA, "killed", id="kafka-minikafka-kafka"),
@@ -48,7 +49,7 @@ WAYS = [
 
 
 def records_of(label: str, count: int, size: int = 20) -> list[Written]:
-    """Keys and values of many shapes, some with headers."""
+    """Return records with varied keys, values and headers."""
     made = []
     for n in range(count):
         key = None if n % 11 == 10 else f"{label}-{n % 13}".encode()
@@ -64,7 +65,8 @@ def delete_records(broker: RunningBroker, topic: str, offset: int) -> None:
         topics = [DeleteRecordsTopic(name=topic, partitions=partitions)]
         answer = peer.call(DeleteRecordsRequest(topics=topics, timeout_ms=30_000), 2)
         assert answer.topics[0].partitions[0].low_watermark == offset
-    # A log start inside a segment outlives a kill from the next checkpoint on, with both brokers.
+    # With both brokers, a log start inside a segment survives a kill only after the next
+    # checkpoint.
     checkpoint = broker.log_dir / "log-start-offset-checkpoint"
     wait_until(lambda: f"{topic} 0 {offset}" in checkpoint.read_text(), what="the checkpoint")
 
@@ -83,7 +85,7 @@ def create_topics(broker: RunningBroker) -> None:
 
 
 def append(broker: RunningBroker, label: str) -> None:
-    """The same to every broker: something more in every topic."""
+    """Append records to the non-transactional topics, and commit offsets."""
     bootstrap = broker.bootstrap
     with ThreadPoolExecutor(CLIENTS_AT_ONCE) as pool:
         writes = [
@@ -104,7 +106,7 @@ def append(broker: RunningBroker, label: str) -> None:
 
 
 def transact(broker: RunningBroker, label: str) -> None:
-    """Two transactions that are committed, and one between them that is not."""
+    """Write a committed, an aborted and another committed transaction."""
     for n, ending in enumerate((True, False, True)):
         produce(
             broker.bootstrap,
@@ -116,7 +118,7 @@ def transact(broker: RunningBroker, label: str) -> None:
 
 
 class Contents:
-    """All that a broker shows of its topics and groups."""
+    """The records and committed offsets that a broker returns."""
 
     def __init__(self, broker: RunningBroker) -> None:
         bootstrap = broker.bootstrap
@@ -133,20 +135,20 @@ class Contents:
         self.topics: dict[str, list[Shown]] = {
             name: sorted(each.result()) for name, each in reads.items()
         }
-        # What a compacted topic shows of the past is up to the cleaner; the last words are not.
+        # Only the latest value of each key is compared, because the cleaner may remove the others.
         last = {shown.key: shown for shown in self.topics.pop("compacted")}
         self.compacted = {key: shown for key, shown in last.items() if shown.value is not None}
         self.groups = {group: committed(bootstrap, group, "segments") for group in GROUPS}
 
     def check_continues(self, earlier: "Contents") -> None:
-        """Nothing that `earlier` showed is gone or altered."""
+        """Assert that no record of `earlier` is missing or changed."""
         for topic, shown in earlier.topics.items():
             found = set(self.topics[topic])
             lost = [record for record in shown if record not in found]
             assert not lost, f"{topic}: {len(lost)} of {len(shown)} are gone, first {lost[0]}"
 
     def check_same(self, earlier: "Contents") -> None:
-        """Exactly what `earlier` showed."""
+        """Assert that the contents are exactly those of `earlier`."""
         self.check_continues(earlier)
         for topic, shown in earlier.topics.items():
             assert len(self.topics[topic]) == len(shown), topic
@@ -155,7 +157,7 @@ class Contents:
 
 
 def check_written(contents: Contents, label: str) -> None:
-    """What `append(broker, label)` wrote is what is shown last."""
+    """Assert that the topics end with the records that `append` wrote for `label`."""
     for codec in CODECS:
         for partition in range(2):
             shown = [s for s in contents.topics[f"codec-{codec}"] if s.partition == partition]
@@ -163,7 +165,7 @@ def check_written(contents: Contents, label: str) -> None:
             assert [Written(s.key, s.value, s.headers) for s in shown[-60:]] == expected
     expected = records_of(label, 3_000, 200)
     shown = contents.topics["segments"]
-    # The first fill's beginning was deleted.
+    # The oldest records of the first round were deleted.
     count = min(len(shown), len(expected))
     assert [Written(s.key, s.value, s.headers) for s in shown[-count:]] == expected[-count:]
     assert {s.value for s in contents.compacted.values()} == {
@@ -173,7 +175,7 @@ def check_written(contents: Contents, label: str) -> None:
 
 
 def check_files(broker: RunningBroker) -> None:
-    """kafka-dump-log finds nothing wrong with logs and indexes."""
+    """Assert that kafka-dump-log finds no problem in the logs and indexes."""
     files = [
         path
         for suffix in ("log", "index", "timeindex")
@@ -188,11 +190,11 @@ def end(broker: RunningBroker, how: str) -> None:
     if how == "killed":
         broker.kill()
     else:
-        assert broker.stop() in (0, 143), broker.output_tail()  # 143: the JVM's at SIGTERM
+        assert broker.stop() in (0, 143), broker.output_tail()  # A JVM exits with 143.
 
 
 class ShortLived(RunningBroker):
-    """Started for seconds: with the compiler and collector of a JVM that starts fast."""
+    """A broker that runs for only seconds, and therefore uses the JVM flags that start fastest."""
 
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:

@@ -1,4 +1,4 @@
-"""Kafka's own tools tell the truth of a cluster of three: whole, with a dead node, mended."""
+"""Kafka's tools describe a three-node cluster correctly before, during and after a node failure."""
 
 import json
 import re
@@ -15,12 +15,13 @@ LED, THIN, ALONE = "led", "thin", "alone"
 
 
 class Tools:
-    """The cluster, and what the tools print about it."""
+    """Creates the test topics, and runs Kafka's tools against the cluster."""
 
     def __init__(self, cluster: RunningCluster, host: ToolHost) -> None:
         self.cluster = cluster
         self._host = host
-        # Two that are no controllers: one leads `alone` and will die.
+        # Neither node is the active controller. `victim` leads the topic `alone` and will be
+        # killed.
         self.active = cluster.controller()
         self.stays, self.victim = cluster.others(self.active)
         ids = [self.stays.node_id, self.victim.node_id, self.active.node_id]
@@ -35,13 +36,13 @@ class Tools:
         return "--bootstrap-server", ",".join(node.bootstrap for node in self.cluster.living())
 
     def run(self, name: str, *arguments: str) -> str:
-        """What a tool says that must succeed."""
+        """Run a tool, assert that it succeeds, and return its output."""
         status, printed = self._host.run(apache.TOOLS[name], *arguments)
         assert status == 0, printed
         return printed
 
     def topics(self, *arguments: str) -> dict[str, dict[str, str]]:
-        """`kafka-topics --describe`: partition to its columns."""
+        """Run `kafka-topics --describe`, and return the columns of each partition."""
         printed = self.run("kafka-topics", *self.where, "--describe", *arguments)
         found = {}
         for line in printed.splitlines():
@@ -51,12 +52,14 @@ class Tools:
         return found
 
     def quorum(self) -> dict[str, str]:
-        """`kafka-metadata-quorum describe --status`: name to value."""
+        """Run `kafka-metadata-quorum describe --status`, and return its fields."""
         printed = self.run("kafka-metadata-quorum", *self.where, "describe", "--status")
         return dict(re.findall(r"^(\w+):\s+(.*)$", printed, re.MULTILINE))
 
     def replication(self) -> dict[int, dict[str, str]]:
-        """`kafka-metadata-quorum describe --replication`: node to its columns."""
+        """Run `kafka-metadata-quorum describe --replication`, and return the columns of
+        each node.
+        """
         printed = self.run("kafka-metadata-quorum", *self.where, "describe", "--replication")
         head, *rows = [line.split() for line in printed.splitlines() if line.strip()]
         return {int(row[0]): dict(zip(head, row, strict=False)) for row in rows}
@@ -122,7 +125,7 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     cluster.wait_in_sync(LED, count=2)
     cluster.wait_for_partitions("the loss of the leader", [ALONE], lambda each: each.leader_id < 0)
     led = {f"{LED}-{index}" for index in range(3)}
-    # The one replica of `alone` is gone; `thin` never had one on the victim.
+    # The only replica of `alone` is down. The topic `thin` has no replica on the victim.
     assert tools.topics("--under-replicated-partitions").keys() >= led
     assert tools.topics("--unavailable-partitions").keys() == {f"{ALONE}-0"}
     assert tools.topics("--at-min-isr-partitions").keys() >= led | {f"{THIN}-0"}

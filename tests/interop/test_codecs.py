@@ -1,4 +1,4 @@
-"""Every codec in both directions: each client produces with it, every other client reads it."""
+"""Every client can read what every other client has produced, with each compression codec."""
 
 import pytest
 from harness.broker import RunningBroker
@@ -11,7 +11,7 @@ CLIENTS: tuple[Client, ...] = (Kcat(), *PYTHON_CLIENTS, JavaConsole())
 
 
 def records_of(client: Client, codec: str) -> list[Keyed]:
-    """Text that compresses, sizes from nothing to 20 kB, who sent it and how."""
+    """Return compressible records of varied sizes that name their client and codec."""
     return [
         Keyed(f"{client.name}-{n % 7}".encode(), f"{codec} {n} ".encode() * (n * n % 1000))
         for n in range(120)
@@ -20,7 +20,7 @@ def records_of(client: Client, codec: str) -> list[Keyed]:
 
 @pytest.fixture(scope="module", params=CODECS)
 def codec(request: pytest.FixtureRequest, broker: RunningBroker) -> str:
-    """A codec whose topic holds, one after the other, what every client produced with it."""
+    """A codec whose topic holds the records that each client in turn has produced with it."""
     codec = str(request.param)
     with broker.connect() as wire:
         wire.create_topic(f"codec-{codec}")
@@ -32,7 +32,7 @@ def codec(request: pytest.FixtureRequest, broker: RunningBroker) -> str:
 
 def test_batches_are_stored_as_they_were_compressed(broker: RunningBroker, codec: str) -> None:
     stored = stored_codecs(broker.log_dir, f"codec-{codec}")
-    # librdkafka sends a batch plain when compressing made it larger.
+    # librdkafka sends a batch uncompressed if compression would make it larger.
     assert stored - {"none"} == {codec} - {"none"}
 
 

@@ -1,6 +1,6 @@
-"""Compaction beside Apache Kafka: one directory, compacted by either, shows the same records.
+"""Compacting the same directory with Apache Kafka and with minikafka keeps the same records.
 
-Kafka fills it, for its producers are transactional too; every batch is a segment of its own.
+Apache Kafka writes the directory, with each batch in a separate segment.
 """
 
 import shutil
@@ -31,7 +31,7 @@ COMMITS = 12
 
 
 class ShortLived(RunningBroker):
-    """Started for seconds: with the compiler and collector of a JVM that starts fast."""
+    """A broker that runs for only seconds, and therefore uses the JVM flags that start fastest."""
 
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
@@ -43,7 +43,7 @@ class ShortLived(RunningBroker):
         self.properties_file.write_text(text.replace("cleaner.enable=false", "cleaner.enable=true"))
 
     def clean_offsets(self) -> dict[str, int]:
-        """What the cleaner's checkpoint says of partitions 0."""
+        """Return the cleaner's checkpointed offset for partition 0 of each topic."""
         path = self.log_dir / "cleaner-offset-checkpoint"
         lines = path.read_text().splitlines()[2:] if path.exists() else []
         return {line.split()[0]: int(line.split()[2]) for line in lines if line.split()[1] == "0"}
@@ -52,7 +52,7 @@ class ShortLived(RunningBroker):
         return sorted(int(path.stem) for path in (self.log_dir / f"{topic}-0").glob("*.log"))
 
     def end(self) -> None:
-        assert self.stop() in (0, 143), self.output_tail()  # 143: the JVM's at SIGTERM
+        assert self.stop() in (0, 143), self.output_tail()  # A JVM exits with 143.
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def broker(tmp_path: Path) -> Iterator[ShortLived]:
 
 
 def fill(broker: RunningBroker) -> None:
-    """Superseded, deleted, aborted and live records in every codec; offsets of a group."""
+    """Write superseded, deleted, aborted and live records in every codec, and commit offsets."""
     with Peer(broker.host, broker.port, timeout_s=60) as peer:
         peer.create_topic(TOPIC, 1, {"cleanup.policy": "compact"})
     bootstrap = broker.bootstrap
@@ -87,7 +87,7 @@ def fill(broker: RunningBroker) -> None:
 
 
 def compact_all(broker: ShortLived) -> None:
-    """Run the cleaner until nothing is dirty any more, then end the broker."""
+    """Start the broker with the cleaner enabled, and wait until all closed segments are clean."""
     active = {topic: broker.bases(topic)[-1] for topic in (TOPIC, "__consumer_offsets")}
     broker.let_clean()
     broker.start()

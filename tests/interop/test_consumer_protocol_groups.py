@@ -1,6 +1,6 @@
-"""Groups of KIP-848 by each client that has them: three members over twelve partitions.
+"""Tests KIP-848 groups with each client that supports them: three members, twelve partitions.
 
-What was read is committed before the next disturbance, so no record may be read twice.
+Members commit what they have read before each disruption, so no record may be read twice.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,7 +26,7 @@ CLIENTS = ("confluent-kafka", "franz-go", "java")
 PARTITIONS = 12
 LINES = 120
 SHORT_SESSION_MS = 6_000
-LONG_SESSION_MS = 300_000  # Beyond every wait here: no expired session explains what happens.
+LONG_SESSION_MS = 300_000  # This exceeds every wait here, so this session never expires.
 SETTINGS = {
     "group.consumer.heartbeat.interval.ms": "200",
     "group.consumer.min.heartbeat.interval.ms": "200",
@@ -39,7 +39,7 @@ LEFT_TO_RETURN = -2
 
 
 class Story(ExitStack):
-    """One group, whose name and topic are the client's name."""
+    """The scenario for one client, whose name is also the name of the group and the topic."""
 
     def __init__(self, broker: RunningBroker, name: str) -> None:
         super().__init__()
@@ -71,7 +71,7 @@ class Story(ExitStack):
         self.settle([static])
 
     def restart(self, static: Member, others: list[Member]) -> Member:
-        """Its partitions wait for it, and nobody else notices."""
+        """Restart a static member. It must get its partitions back without a rebalance."""
         owned, kept = static.owned, [member.changes_count for member in others]
         epoch = self.describe().group_epoch
         static.leave()
@@ -89,7 +89,7 @@ class Story(ExitStack):
         return next(each for each in self.describe().members if each.instance_id)
 
     def leave_for(self, member: Any) -> None:
-        """franz-go 1.22 leaves without naming its instance id, which Kafka refuses as well."""
+        """Leave on behalf of franz-go 1.22, which omits its instance id. Kafka rejects that too."""
         request = ConsumerGroupHeartbeatRequest(
             group_id=self.name,
             member_id=member.member_id,
@@ -107,7 +107,9 @@ class Story(ExitStack):
         return member
 
     def settle(self, members: Sequence[Member]) -> None:
-        """Members and broker agree on equal shares; new records are read once, and committed."""
+        """Wait for a balanced, stable group. Then check that new records are read once and
+        committed.
+        """
         wait_for_balanced_assignment(members, PARTITIONS)
         members[0].wait_until(lambda: self.describe().group_state == "Stable")
         assigned = {
@@ -144,7 +146,7 @@ class Story(ExitStack):
 
 @pytest.fixture(scope="module")
 def stories(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
-    """All at once on one broker, for most of each story is waiting."""
+    """Run all scenarios concurrently on one broker, because they mostly wait."""
 
     def tell(name: str) -> None:
         with Story(broker, name) as story:

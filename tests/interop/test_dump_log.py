@@ -1,4 +1,4 @@
-"""Kafka's own log reader on the files of a broker that was stopped, and of one that was killed."""
+"""Runs kafka-dump-log on the files of a minikafka broker after a clean stop and after a kill."""
 
 import json
 import re
@@ -37,7 +37,7 @@ def produce(broker: RunningBroker, name: str, codec: str) -> int:
 def stopped(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[RunningBroker, int]]:
-    """A stopped broker with several segments in its one partition, and how many records."""
+    """A stopped broker whose only partition has several segments, and its record count."""
     with RunningBroker(tmp_path_factory.mktemp("dumped")) as broker:
         with broker.connect() as wire:
             wire.create_topic(TOPIC, configs={"segment.bytes": "1048576"})

@@ -1,10 +1,11 @@
-"""Read-process-write services and a queue on three nodes, of which one after the other is killed.
+"""Runs exactly-once services and a share group on three nodes, which are killed in turn.
 
-confluent-kafka and franz-go copy the input, Kafka Streams counts its words in a classic group and
-in a streams group, and workers of four clients take its lines as jobs. None of them is ever
-restarted, each must go on while a node is down, the committed output must be exact, and no job may
-be lost or come again once it is finished.
-MINIKAFKA_EXACTLY_ONCE_S sets the duration, ten minutes by default.
+confluent-kafka and franz-go copy the input. Kafka Streams counts its words in a classic group and
+in a streams group. Workers of four clients process its lines as jobs. No client is restarted, and
+each must make progress while a node is down. The committed output must be exact, and no job may be
+lost or redelivered after it is finished.
+
+MINIKAFKA_EXACTLY_ONCE_S sets the duration, which is ten minutes by default.
 """
 
 import os
@@ -39,16 +40,16 @@ SETTINGS = {
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.num.partitions": "3",
-    # Both snapshots and updates are read after a kill, and old ones are pruned meanwhile.
+    # With these settings, a reload reads both snapshots and updates, and pruning runs meanwhile.
     "share.coordinator.snapshot.update.records.per.snapshot": "50",
     "share.coordinator.state.topic.prune.interval.ms": "10000",
-    # A node that returns soon leads again, so that every kill takes something away.
+    # A restarted node soon leads again, so that every kill causes a failover.
     "leader.imbalance.check.interval.seconds": "5",
 }
 
 
 class Pipeline(ExitStack):
-    """Feeds the services and follows their output; both as values by partition."""
+    """Writes the services' input and reads their output, keeping the values of each partition."""
 
     def __init__(self, cluster: RunningCluster) -> None:
         super().__init__()
@@ -81,7 +82,7 @@ class Pipeline(ExitStack):
         self.services += self.workers
 
     def write(self, count: int) -> None:
-        """Lines of two words: one that is unique, and one that comes again and again."""
+        """Write lines of two words, of which the first is unique and the second repeats."""
         for number in range(self.lines_count, self.lines_count + count):
             line = f"line-{number} word-{number % WORDS}"
             self.feed.produce("input", line, partition=number % PARTITIONS)
@@ -109,7 +110,10 @@ class Pipeline(ExitStack):
         self.run_until(lambda: time.monotonic() > end, lines_per_s)
 
     def catch_up(self, more: int = LINES_PER_S) -> dict[str, float]:
-        """Until all have committed the input so far and `more` lines; the seconds each took."""
+        """Wait until each service has processed the current input and `more` lines.
+
+        Return the seconds that each service took.
+        """
         started, wanted = time.monotonic(), self.lines_count + more
         taken_s: dict[str, float] = {}
 
@@ -164,7 +168,7 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
             cluster.wait_in_sync("input", *INTERNAL)
             pipeline.run_for(pauses.uniform(2, 8))
         pipeline.catch_up(more=0)
-        pipeline.run_for(5, lines_per_s=0)  # whatever comes now is a duplicate
+        pipeline.run_for(5, lines_per_s=0)  # Anything that arrives now is a duplicate.
         pipeline.assert_exact()
     report = [f"{pipeline.lines_count} lines, {len(recoveries_s)} kills"]
     for name in pipeline.processed():

@@ -1,4 +1,4 @@
-"""Groups of foreign tools: kcat and Kafka's console consumer read, kafka-consumer-groups tells."""
+"""Tests groups of kcat and Kafka's console consumer, and the kafka-consumer-groups tool."""
 
 import re
 import subprocess
@@ -28,7 +28,7 @@ def consumer_groups(broker: RunningBroker, *arguments: str) -> str:
 
 
 def rows(table: str) -> list[list[str]]:
-    """The lines of a table below its head."""
+    """Return the words of each row of a table, without its header."""
     lines = [line.split() for line in table.splitlines() if line.strip()]
     return lines[[line[0] for line in lines].index("GROUP") + 1 :]
 
@@ -42,7 +42,7 @@ def test_kcat_shares_a_topic_and_goes_on_where_it_was(broker: RunningBroker) -> 
 
 
 def kcat_group(broker: RunningBroker, group: str, topic: str) -> list[str]:
-    """What a group of one kcat reads until there is no more."""
+    """Run kcat as the only member of a group, and return the values that it reads."""
     command = [kcat.executable(), "-b", broker.bootstrap, "-q", "-e"]
     command += ["-X", "auto.offset.reset=earliest", "-f", "%s\\n", "-G", group, topic]
     done = subprocess.run(command, capture_output=True, timeout=60, check=True, text=True)
@@ -57,7 +57,7 @@ def test_the_console_consumer_reads_as_a_group(broker: RunningBroker) -> None:
     assert sorted(first) == sorted(f"line {n}" for n in range(60))
     found = rows(consumer_groups(broker, "--describe", "--group", "console-group"))
     assert len(found) == PARTITIONS
-    # Group, topic, partition, current offset, log end offset, lag.
+    # The columns are group, topic, partition, current offset, log end offset and lag.
     assert sum(int(row[3]) for row in found) == 60
     assert {row[5] for row in found} == {"0"}
 
@@ -75,7 +75,7 @@ def test_the_group_tool_tells_the_truth_resets_and_deletes(broker: RunningBroker
         members = rows(consumer_groups(broker, "--describe", "--group", "told", "--members"))
         assert len(members) == 1
         assert members[0][-1] == str(PARTITIONS)
-        # The tool says so and ends with 0.
+        # The tool prints the error, but exits with status 0.
         refusal = consumer_groups(broker, "--delete", "--group", "told")
         assert "GroupNotEmptyException" in refusal
     finally:

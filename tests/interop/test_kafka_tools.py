@@ -1,4 +1,4 @@
-"""Kafka's command line tools, as its users type them, as far as today's APIs carry them."""
+"""Runs Kafka's everyday command-line tools against a single node."""
 
 import json
 import re

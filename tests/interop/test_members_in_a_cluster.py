@@ -1,8 +1,7 @@
-"""Groups of every client, and of our own, while each node of a cluster is killed in turn.
+"""Groups of every client, including the SDK, keep working while each node is killed in turn.
 
-Whatever a group needs is on one of the nodes: its coordinator, the leaders of its partitions, the
-controller. So each of them moves away from under it, and everything that is written meanwhile must
-be read and committed by the same members.
+The kills move each group's coordinator, its partition leaders and the controller. The same members
+must read and commit everything that is written meanwhile.
 """
 
 from collections.abc import Iterator
@@ -29,12 +28,12 @@ PARTITIONS = 6
 LINES = 60
 SESSION_MS = 45_000
 LONG_ROUNDS = 5
-# Of all clients together, on a machine that is busy with nodes and clients.
+# All clients and nodes share one machine, so a step can take long.
 _TOGETHER_S = 4 * TIMEOUT_S
 
 
 class Story:
-    """A cluster, a group for each client, and all that was written so far."""
+    """A cluster with one group per client, and the lines that were produced so far."""
 
     def __init__(self, cluster: RunningCluster, libraries: tuple[Library, ...], each: int) -> None:
         self.cluster = cluster
@@ -60,7 +59,7 @@ class Story:
             wait_for_balanced_assignment(members, PARTITIONS, _TOGETHER_S)
 
     def write_and_read(self) -> None:
-        """Every group reads everything that was ever written, and commits it."""
+        """Produce more lines, and wait until every group has read and committed all lines."""
         new = [f"line {len(self.lines) + number}" for number in range(LINES)]
         self.lines += new
         records = [Keyed(line.encode(), line.encode()) for line in new]
@@ -102,7 +101,7 @@ class Story:
 def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
     settings = {
         "offsets.topic.num.partitions": "6",
-        # Long enough for all members to know all partitions before their leader assigns.
+        # This lets all members learn about the partitions before their leader assigns them.
         "group.initial.rebalance.delay.ms": "1000",
     }
     with RunningCluster(tmp_path, settings=settings, first_id=1) as running:

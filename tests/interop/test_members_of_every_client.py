@@ -1,10 +1,12 @@
-"""One story for every foreign client: three members over twelve partitions, from join to deletion.
+"""Takes a group of each third-party client through its life cycle, from joining to deletion.
 
-Each story has a broker process of its own; several are told at once, for most of each is waiting.
-What the members say is compared with what the broker says on the wire and with what Kafka's own
-kafka-consumer-groups prints. What was read is committed before the next disturbance, so no record
-may be read twice. Only when the broker itself dies may a client begin a new generation whenever it
-likes (Kafka's own does), and read what it had not yet committed again.
+Each scenario has three members, twelve partitions and its own broker. Several run concurrently,
+because they mostly wait. The members' reports are compared with the broker's responses and with the
+output of kafka-consumer-groups.
+
+Members commit what they have read before each disruption, so no record may be read twice. The
+exception is a broker restart, after which a client may start a new generation and read its
+uncommitted records again, as the Java client does.
 """
 
 import itertools
@@ -28,22 +30,22 @@ GROUP = "readers"
 PARTITIONS = 12
 LINES = 240
 
-# The member that will be killed has the short one: its death is noticed by nothing else. Whatever
-# happens well within the long one was not brought about by a session that timed out.
+# Only the member that will be killed has the short session. Anything that happens well within the
+# long session cannot have been caused by a session timeout.
 SHORT_SESSION_MS = 8_000
 LONG_SESSION_MS = 45_000
 WITHIN_LONG_SESSION_S = 30.0
 
 
 class Story:
-    """One broker, one group of one client: what was produced, and all who ever took part."""
+    """The scenario for one client, with its broker, its produced lines and all its members."""
 
     def __init__(self, library: Library, directory: Path, tool: GroupTool) -> None:
         self.client = library
         self.tool = tool
-        # Long enough for every member to know the topic's partitions before the leader assigns. A
-        # leader that learns of them later joins again, and kafka-python can lose that join when its
-        # poll times out between its assignment and the SyncGroup answer (against Kafka as well).
+        # The delay lets every member learn about the partitions before the leader assigns them.
+        # Otherwise the leader rejoins, and kafka-python can lose that join if its poll times out
+        # before the SyncGroup response. This also happens against Apache Kafka.
         settings = {"group.initial.rebalance.delay.ms": "1000"}
         self.broker = RunningBroker(directory, settings)
         self.lines: list[str] = []
@@ -70,7 +72,7 @@ class Story:
         self.everybody_stops(members)
         self.the_tool_resets_and_deletes()
 
-    # -- the acts ---------------------------------------------------------------------------------
+    # -- the phases
 
     def dynamic_members_join_leave_and_die(self) -> Member:
         stays, dies, leaves = members = [
@@ -94,7 +96,7 @@ class Story:
         return stays
 
     def static_members_are_restarted_one_by_one(self) -> list[Member]:
-        """One of them is the leader, whose return is the harder case."""
+        """This includes the group's leader, whose restart is the harder case."""
         members = [self.start(name, instance=name) for name in ("one", "two", "three")]
         wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
@@ -179,7 +181,7 @@ class Story:
         assert GROUP not in self.ask("--list").split()
         assert set(self.committed().values()) == {-1}
 
-    # -- what the acts are made of ----------------------------------------------------------------
+    # -- steps that the phases share
 
     def start(
         self, client_id: str, session_ms: int = LONG_SESSION_MS, instance: str | None = None
@@ -197,7 +199,7 @@ class Story:
         ConfluentKafka().produce(self.broker.bootstrap, TOPIC, records)
 
     def read_and_commit(self, members: list[Member]) -> None:
-        """All that is new comes to those who are there; nobody ever read anything twice."""
+        """Produce more lines, and check that the members read each once and commit them."""
         self.produce()
 
         members[0].wait_until(lambda: len(self.read()) >= len(self.lines))
@@ -209,7 +211,7 @@ class Story:
         members[0].wait_until(lambda: self.committed() == ends)
 
     def read(self) -> list[str]:
-        """What was read by all who ever took part."""
+        """Return the values that all current and former members have read."""
         everything = itertools.chain.from_iterable(member.read for member in self.started)
         return [record.value for record in everything]
 
@@ -221,7 +223,7 @@ class Story:
         for offsets in by_partition.values():
             assert offsets == sorted(offsets)
 
-    # -- what the broker and the tool say ---------------------------------------------------------
+    # -- queries to the broker and the tool
 
     def describe(self) -> members_truth.Group:
         with self.broker.connect() as wire:
@@ -250,7 +252,7 @@ class Story:
         return self.ask("--reset-offsets", *arguments)
 
     def the_tool_shows(self, members: list[Member]) -> None:
-        """Everybody with what he has, and the state of the group as a whole."""
+        """Check the members, their partitions and the group's state as the tool shows them."""
         group = self.describe()
         ids = {member.client_id: member.member_id for member in group.members}
         expected = {member.client_id: member.owned or frozenset() for member in members}
@@ -290,14 +292,14 @@ class Story:
 def stories(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[Library, Future[None]]]:
-    """The stories of all clients that were asked for, being told."""
+    """Start the scenarios of all selected clients, and yield their futures."""
     wanted: list[Library] = [
-        item.callspec.params["library"]  # type: ignore[misc]  # pytest calls it an object
+        item.callspec.params["library"]  # type: ignore[misc]  # typed as object
         for item in request.session.items
         if isinstance(item, pytest.Function) and item.path == request.path
     ]
 
-    root = tmp_path_factory.mktemp("stories")  # not in the threads: the factory has no lock
+    root = tmp_path_factory.mktemp("stories")  # The factory is not thread-safe.
 
     def tell(library: Library) -> None:
         directory = root / library.name

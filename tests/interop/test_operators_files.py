@@ -1,4 +1,4 @@
-"""What our commands print is read by Kafka's tools, and what those and kcat print by ours."""
+"""minikafka's commands exchange offset files, plans and records with Kafka's tools and kcat."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""Kafka's tools that produce and consume: what was acknowledged is what is read, with commits."""
+"""Kafka's producer and consumer tools read back and commit exactly what was acknowledged."""
 
 import json
 import re
@@ -18,7 +18,7 @@ def at(broker: RunningBroker) -> tuple[str, str]:
 
 @pytest.fixture(scope="module")
 def verified(broker: RunningBroker) -> list[str]:
-    """What kafka-verifiable-producer says was acknowledged, in a topic of three partitions."""
+    """The values that kafka-verifiable-producer got acknowledged in a three-partition topic."""
     at = ("--bootstrap-server", broker.bootstrap)
     tool("kafka-topics", *at, "--create", "--topic", "verified", "--partitions", "3")
     told = events(
@@ -33,13 +33,13 @@ def verified(broker: RunningBroker) -> list[str]:
 
 
 def events(name: str, *arguments: str) -> list[dict[str, Any]]:
-    """The events a verifiable client tells, a JSON object a line."""
+    """Run a verifiable client, and return the JSON events that it prints."""
     lines = tool(name, *arguments).splitlines()
     return [json.loads(line) for line in lines if line.startswith("{")]
 
 
 def committed(at: Sequence[str], group: str) -> dict[int, tuple[int, int]]:
-    """(committed offset, lag) of each partition, as kafka-consumer-groups tells it."""
+    """Return each partition's committed offset and lag, as kafka-consumer-groups shows them."""
     said = tool("kafka-consumer-groups", *at, "--describe", "--group", group)
     rows = [line.split() for line in said.splitlines() if line.startswith(group)]
     return {int(row[2]): (int(row[3]), int(row[5])) for row in rows}
@@ -48,7 +48,7 @@ def committed(at: Sequence[str], group: str) -> dict[int, tuple[int, int]]:
 def test_verifiable_consumers_share_what_was_acknowledged(
     at: tuple[str, str], verified: list[str]
 ) -> None:
-    """The second goes on exactly where the first one's last commit was."""
+    """The second consumer resumes exactly at the first consumer's last commit."""
 
     def consume(count: int) -> tuple[list[str], dict[int, int]]:
         told = events(
@@ -133,7 +133,7 @@ def test_the_console_shows_headers_keys_and_times(at: tuple[str, str]) -> None:
 def test_the_console_reads_what_groups_have_committed(
     at: tuple[str, str], broker: RunningBroker
 ) -> None:
-    """__consumer_offsets through Kafka's own formatter of it."""
+    """This reads `__consumer_offsets` with Kafka's own message formatter."""
     ConfluentKafka().produce(at[1], "noted", [Keyed(None, b"%d" % n) for n in range(9)])
     tool(
         *("kafka-console-consumer", *at, "--topic", "noted", "--group", "noters"),
@@ -156,7 +156,7 @@ def test_the_console_reads_what_groups_have_committed(
 
 
 def test_offsets_are_reset_every_way(at: tuple[str, str], verified: list[str]) -> None:
-    """Of a group without members: relative, by time, from a plan; and as Streams does it."""
+    """Reset an empty group's offsets with kafka-consumer-groups and with the Streams reset tool."""
     group = ("--group", "moved", "--topic", "verified")
 
     def reset(*how: str) -> dict[int, int]:

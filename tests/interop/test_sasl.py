@@ -1,4 +1,4 @@
-"""Each SASL mechanism once with librdkafka, aiokafka, kafka-python and Java; delegation tokens."""
+"""Tests each SASL mechanism with four clients, and delegation tokens with Kafka's tools."""
 
 import asyncio
 import re

@@ -1,4 +1,4 @@
-"""The SDK's serializers against a real registry, and against those of confluent-kafka."""
+"""Tests the SDK's serializers against a real registry and against confluent-kafka's serializers."""
 
 import json
 from collections.abc import AsyncIterator, Iterator
@@ -231,7 +231,7 @@ async def test_an_unknown_id_is_the_records_fault_and_a_wrong_url_is_not(url: st
     data = (999_999).to_bytes(5)
     with pytest.raises(ValueError, match="schema id 999999 is unknown"):
         await read(AvroDeserializer(SchemaRegistry(url, max_lag_ms=0)), data)
-    with pytest.raises(ValueError, match="is unknown"):  # a GUID, of which it knows nothing
+    with pytest.raises(ValueError, match="is unknown"):  # This registry has no GUIDs.
         await read(AvroDeserializer(SchemaRegistry(url)), b"\1" * 17)
     with pytest.raises(SchemaRegistryError, match="HTTP 404"):
         await read(AvroDeserializer(SchemaRegistry(f"{url}/wrong")), data)

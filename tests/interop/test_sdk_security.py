@@ -1,4 +1,4 @@
-"""The SDK and the `minikafka` command against one Apache Kafka with a listener of each kind."""
+"""Tests the SDK and the CLI against an Apache Kafka broker with every kind of secured listener."""
 
 import asyncio
 import json
@@ -39,7 +39,7 @@ class Secured(NamedTuple):
     directory: Path
 
     def options(self, **options: Any) -> dict[str, Any]:
-        """With full paths for the names of files."""
+        """Return the options with file names expanded to full paths."""
         return {k: self.directory / v if k.endswith("file") else v for k, v in options.items()}
 
 
@@ -111,7 +111,7 @@ def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
 
 
 def jwt(lifetime_s: float) -> str:
-    """Unsigned, as Kafka's validator for development takes it."""
+    """Return an unsigned token, which Kafka's unsecured validator accepts."""
     claims = {"sub": "alice", "iat": time.time() - 100, "exp": time.time() + lifetime_s}
     parts = (urlsafe_b64encode(json.dumps(each).encode()) for each in ({"alg": "none"}, claims))
     return "".join(f"{part.decode().rstrip('=')}." for part in parts)
@@ -168,7 +168,7 @@ on_both_loops = pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["
 def test_records_go_in_and_out(kafka: Secured, case: str, run: Any) -> None:
     listener, given = ACCEPTED[case]
     address, options, topic = kafka.addresses[listener], kafka.options(**given), f"t{new_id()}"
-    value = bytes(range(256)) * 2000  # many TLS records
+    value = bytes(range(256)) * 2000  # This spans many TLS records.
 
     async def round_trip() -> bytes | None:
         async with Admin(address, **options) as admin, Producer(address, **options) as producer:

@@ -1,4 +1,4 @@
-"""Every client over every kind of listener and mechanism: `make security`."""
+"""Tests every client with every security protocol and SASL mechanism: `make security`."""
 
 import time
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.secured
 PROTOCOLS = {"TLS": "SSL", "MUTUAL": "SSL", "LOGIN": "SASL_PLAINTEXT", "BOTH": "SASL_SSL"}
 MECHANISMS = ("PLAIN", SHA_256, SHA_512, "OAUTHBEARER")
 WAYS = [("TLS", ""), ("MUTUAL", ""), *((n, m) for n in ("LOGIN", "BOTH") for m in MECHANISMS)]
-VALUES = [f"{number}{'x' * 100_000}" for number in range(5)]  # each is several records of TLS
+VALUES = [f"{number}{'x' * 100_000}" for number in range(5)]  # Each spans several TLS records.
 
 
 def secured_settings(broker: RunningBroker, ports: dict[str, int]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Share groups and streams groups, with the clients and tools that have them."""
+"""Tests share groups and streams groups with the clients and tools that support them."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -34,7 +34,7 @@ def put(broker: RunningBroker, topic: str, numbers: range, partition: int = 0) -
 
 
 def told(broker: RunningBroker, name: str, *arguments: str) -> list[list[str]]:
-    """The words of each line that a tool prints."""
+    """Run a tool, and return the words of each line of its output."""
     printed = tool(name, "--bootstrap-server", broker.bootstrap, *arguments)
     return [line.split() for line in printed.splitlines() if line.strip()]
 

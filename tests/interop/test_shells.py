@@ -1,4 +1,4 @@
-"""Tab, pressed in bash, zsh and fish."""
+"""Tests tab completion in bash, zsh and fish."""
 
 import os
 import pty

@@ -1,7 +1,7 @@
-"""Every line of the standard library through consumer groups: four clients, a group of two each.
+"""Four clients each consume every line of the standard library in a group of two members.
 
-While the lines are being produced, one member of each group leaves and another comes, the broker is
-killed and started again, and one member is killed. `harness.journal` says what must hold then.
+While the lines are produced, one member of each group leaves and another joins, the broker is
+killed and restarted, and one member is killed. `harness.journal` checks the result.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ CLIENTS = ("confluent-kafka", "aiokafka", "kafka-python", JAVA)
 
 
 class Member:
-    """A process that reads as a member of the group named like its client, and its journal."""
+    """A member process and its journal. The group has the name of the client."""
 
     def __init__(self, broker: RunningBroker, client: str, name: str, topic: str = TOPIC) -> None:
         self.client = client
@@ -92,7 +92,7 @@ class Member:
         self.process.wait()
 
     def spans(self) -> list[Span]:
-        """What is in the journal, which goes: some are large."""
+        """Return the spans of the journal, and delete the file because it can be large."""
         read = read_verifiable if self.client == JAVA else read_journal
         found = spans(self.name, read(self.journal))
         self.journal.unlink()
@@ -100,7 +100,7 @@ class Member:
 
 
 class Groups:
-    """The members of all groups, and what the broker says they have committed."""
+    """The members of all groups."""
 
     def __init__(self, broker: RunningBroker) -> None:
         self.broker = broker
@@ -108,7 +108,7 @@ class Groups:
         self.spans: dict[str, list[Span]] = {}
 
     def start(self, name: str) -> list[Member]:
-        """One more member in each group."""
+        """Start one more member in each group."""
         for client, members in self.members.items():
             members.append(Member(self.broker, client, name))
         return [members[-1] for members in self.members.values()]
@@ -134,7 +134,7 @@ class Groups:
 
 
 def committed(broker: RunningBroker, group: str, topic: str, partitions: int) -> list[int]:
-    """The committed offset of each partition, 0 where there is none; asked without joining."""
+    """Return each partition's committed offset, or 0 if it has none, without joining the group."""
     asking = confluent_kafka.Consumer({"bootstrap.servers": broker.bootstrap, "group.id": group})
     try:
         wanted = [confluent_kafka.TopicPartition(topic, index) for index in range(partitions)]
@@ -159,9 +159,11 @@ def lines() -> list[Keyed]:
 
 @pytest.fixture(scope="module")
 def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iterator[Groups]:
-    """What happens; afterwards everybody is gone and every group has committed the whole log."""
+    """Run the scenario. Afterwards, all members have exited and every group has committed
+    everything.
+    """
     quarter = len(lines) // 4
-    # Members that start together begin together, whatever their clients know of the topic by then.
+    # The delay lets members that start together join the same generation.
     settings = {"group.initial.rebalance.delay.ms": "1000"}
     with RunningBroker(tmp_path_factory.mktemp("groups"), settings) as broker:
         with broker.connect() as wire:
@@ -199,7 +201,7 @@ def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iter
 
 
 def expected(lines: Sequence[Keyed], client: str) -> list[array[int]]:
-    """The checksums of each partition: kcat sends in order, by the CRC-32 of keys."""
+    """Return each partition's expected checksums. kcat partitions by the CRC-32 of the key."""
     partitions = [array("I") for _ in range(PARTITIONS)]
     for key, value in lines:
         assert key is not None
@@ -220,7 +222,7 @@ def test_every_line_is_read_once_per_committed_position(
         assert len(read) == len(whole)
         wrong = [offset for offset in range(len(whole)) if read[offset] != whole[offset]]
         assert wrong == [], f"{len(wrong)} lines of partition {index} differ"
-        # What was delivered again is the same as well.
+        # Redelivered records are also correct.
         assert all(span.checksums == whole[span.start : span.end] for span in found)
 
 
@@ -228,7 +230,7 @@ def test_every_line_is_read_once_per_committed_position(
 def test_each_member_did_a_part_and_none_all(
     groups: Groups, client: str, lines: list[Keyed]
 ) -> None:
-    """Otherwise leaving and dying would prove nothing."""
+    """Otherwise, leaving and killing members would prove nothing."""
     done = dict.fromkeys(("leaves", "dies", "stays"), 0)
     for span in groups.spans[client]:
         done[span.member] += span.committed - span.start
@@ -239,7 +241,7 @@ def test_each_member_did_a_part_and_none_all(
 def test_a_commit_that_is_lost_or_made_up_is_found(
     broker: RunningBroker, shift: int, fault: str | None
 ) -> None:
-    """The check can fail: behind the members' backs the committed offset is moved."""
+    """Moving the committed offset between two members must make the check fail."""
     group, topic, half = "confluent-kafka", f"planted{shift}", 2000
     records = [Keyed(b"key", b"%d" % n) for n in range(2 * half)]
     with broker.connect() as wire:

@@ -1,4 +1,4 @@
-"""Every line of the standard library, produced through two kills and read by four clients."""
+"""Every line of the standard library survives two broker kills and is read by four clients."""
 
 import re
 from collections import defaultdict
@@ -30,7 +30,7 @@ def in_log(broker: RunningBroker) -> int:
 
 @pytest.fixture(scope="module")
 def produced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Produced]:
-    """kcat produces all lines; meanwhile the broker is killed -9 and started again, twice."""
+    """Produce all lines with kcat, while the broker is killed and restarted twice."""
     lines = corpus.lines()
     third = len(lines) // 3
     with RunningBroker(tmp_path_factory.mktemp("stdlib")) as broker:
@@ -52,7 +52,7 @@ def produced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Produced]:
 
 
 def kill_between(broker: RunningBroker, at_least: int, fewer_than: int) -> None:
-    """SIGKILL once so many lines are in the log, while more of those fed are on their way."""
+    """Kill the broker once it has `at_least` lines, while more lines are in flight."""
     stored = wait_until(
         lambda: in_log(broker), lambda count: count >= at_least, timeout_s=240, interval_s=0.002
     )
@@ -91,7 +91,7 @@ def test_each_client_reads_the_same_lines(produced: Produced, client: Client) ->
 
 
 def test_kafka_finds_every_batch_in_the_files(produced: Produced) -> None:
-    """Last, because it stops the broker: what two kills and a clean stop left on disk."""
+    """This test must run last, because it stops the broker."""
     produced.broker.assert_alive()
     produced.broker.stop()
     count = 0

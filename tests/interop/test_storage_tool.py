@@ -1,4 +1,4 @@
-"""`minikafka storage` beside Kafka's own kafka-storage: the same questions, the same lines."""
+"""`minikafka storage` prints and writes the same as Kafka's kafka-storage tool."""
 
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
@@ -28,7 +28,7 @@ def host() -> Iterator[ToolHost]:
 
 
 def both(host: ToolHost, *words: str) -> tuple[tuple[int, str], tuple[int, str]]:
-    """(exit code, what is printed) of Kafka's tool and of ours."""
+    """Run Kafka's tool and minikafka's, and return the exit status and the output of each."""
     theirs = host.run(apache.TOOLS["kafka-storage"], *words)
     printed = StringIO()
     with redirect_stdout(printed), redirect_stderr(printed):

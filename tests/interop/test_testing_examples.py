@@ -1,4 +1,4 @@
-"""The examples of docs/testing*.md that need other clients than those in tests/testing."""
+"""Runs the examples of docs/testing*.md that need clients which tests/testing does not use."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Java's client over mutual TLS, with stores that keytool has written."""
+"""Tests the Java client over mutual TLS, with stores that keytool has written."""
 
 import subprocess
 from pathlib import Path
@@ -26,7 +26,7 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
         *("-srcstorepass", "store-secret", "-destkeystore", tmp_path / "broker.jks"),
         *("-deststoretype", "JKS", "-deststorepass", "store-secret", "-destkeypass", "key-secret"),
     )
-    keytool(  # PKCS12, whatever its name
+    keytool(  # The format is PKCS12, despite the file name.
         *("-importcert", "-file", tmp_path / "root.pem", "-keystore", tmp_path / "trust.jks"),
         *("-storepass", "trust-secret"),
     )
@@ -51,7 +51,8 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
             "ssl.keystore.password": "store-secret",
             "ssl.key.password": "key-secret",
             "ssl.client.auth": "required",
-            "ssl.principal.mapping.rules": "RULE:^CN=Doe., (Jo),O=Shop$/$1/L",  # and nobody else
+            # No other subject matches.
+            "ssl.principal.mapping.rules": "RULE:^CN=Doe., (Jo),O=Shop$/$1/L",
         }
     )
     lines = [f"{number}-{'x' * 200_000}" for number in range(10)]

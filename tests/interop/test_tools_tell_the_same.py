@@ -1,6 +1,6 @@
-"""Two hundred commands of Kafka's tools to three nodes: they print what they print of Kafka's own.
+"""About 200 commands of Kafka's tools print the same for minikafka as for Apache Kafka.
 
-`make tools` asks both clusters and compares; here ours is compared with what Kafka's has said.
+This compares with a recording. `make tools` runs both clusters instead.
 """
 
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Every foreign client writes in transactions on three nodes, and reads only what was committed."""
+"""Every third-party client writes transactions to three nodes and reads only committed records."""
 
 import re
 from collections.abc import Iterator
@@ -39,7 +39,7 @@ def test_commit_abort_and_fencing(cluster: RunningCluster, library: Library) -> 
     name, where = library.name, cluster.bootstrap
     group = f"input-of-{name}"
     cluster.create_topic(name, PARTITIONS)
-    # franz-go commits only offsets that it has consumed; test_exactly_once.py has those.
+    # franz-go commits only offsets that it has consumed, which test_exactly_once.py covers.
     sends_offsets = name != "franz-go"
 
     def transaction(value: str, offset: int) -> list[str]:

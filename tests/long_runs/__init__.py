@@ -1,1 +1,4 @@
-"""Programs that run for minutes or hours; the suites borrow short versions. See tests/README.md."""
+"""Test programs that run for minutes or hours. See tests/README.md.
+
+The regular test suites run short versions of some of them.
+"""

@@ -1,9 +1,9 @@
-"""The SDK's tests on the Pythons of this machine, and on each kind of event loop.
+"""Runs the SDK's tests on the Python versions of this machine, with each kind of event loop.
 
-PYTHONPATH=tests python -m long_runs.sdk_pythons [--all] [PYTHON ...]
+    PYTHONPATH=tests python -m long_runs.sdk_pythons [--all] [PYTHON ...]
 
-By default its quick tests run on the oldest and the newest Python found; with --all, all of its
-tests on each. Environments are kept in .venv/pythons.
+By default, the quick tests run on the oldest and the newest Python. With --all, all SDK tests run
+on every Python. The virtual environments are cached in .venv/pythons.
 """
 
 import argparse
@@ -27,7 +27,7 @@ QUICK_TESTS = (
     "tests/cluster/test_sdk_service.py",
 )
 ALL_TESTS = ("tests/unit/client", "tests/cluster/test_sdk_*.py", "tests/cluster/sdk_consumer")
-# The whole `test` extra takes minutes to install.
+# Only these packages are installed, because the whole `test` extra takes minutes.
 QUICK_PACKAGES = ("pytest", "pytest-asyncio", "opentelemetry-sdk")
 HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")
 
@@ -35,7 +35,9 @@ Version = tuple[int, int]
 
 
 def candidates() -> Iterator[Path]:
-    """This one, those on PATH, and those that pyenv, uv, mise, asdf and conda keep."""
+    """Yield the running interpreter, those on PATH, and those of pyenv, uv, mise, asdf
+    and conda.
+    """
     yield Path(sys.executable)
     for folder in os.get_exec_path():
         named = Path(folder).glob("python3*")
@@ -52,20 +54,20 @@ def candidates() -> Iterator[Path]:
 
 
 def version_of(python: Path) -> Version | None:
-    """None for one that does not start, or that binary packages may not exist for."""
+    """Return an interpreter's version, or None if it does not start or may lack binary wheels."""
     program = (
         "import sys; print(sys.implementation.name, *sys.version_info[:4], 't' in sys.abiflags)"
     )
     try:
         said = subprocess.run([python, "-Sc", program], capture_output=True, text=True, timeout=30)
-    except OSError:  # a link whose Python is gone
+    except OSError:  # This happens for a dangling symlink.
         return None
     match = re.fullmatch(r"cpython (\d+) (\d+) \d+ final False\n", said.stdout)
     return None if match is None else (int(match[1]), int(match[2]))
 
 
 def find_pythons(paths: list[Path]) -> dict[Version, Path]:
-    """The first interpreter of each supported version, oldest first."""
+    """Return the first interpreter of each supported version, oldest version first."""
     found: dict[Version, Path] = {}
     for path in dict.fromkeys(paths):
         if (version := version_of(path)) is not None and version >= OLDEST_SUPPORTED:
@@ -74,7 +76,10 @@ def find_pythons(paths: list[Path]) -> dict[Version, Path]:
 
 
 def environment(version: Version, python: Path, everything: bool) -> Path:
-    """A Python that has the packages; it is made again when pyproject.toml has changed."""
+    """Return the Python of an environment with the test packages.
+
+    The environment is rebuilt when pyproject.toml has changed.
+    """
     if python == Path(sys.executable):
         return python
     folder = ROOT / ".venv/pythons" / f"{version[0]}.{version[1]}"
@@ -91,7 +96,7 @@ def environment(version: Version, python: Path, everything: bool) -> Path:
 
 
 def passes(version: Version, python: Path, everything: bool) -> bool:
-    """Run the tests on each loop, and print a line for each or else all that pytest said."""
+    """Run the tests on each event loop. Print one line per loop, or pytest's output on failure."""
     python = environment(version, python, everything)
     patterns = ALL_TESTS if everything else QUICK_TESTS
     tests = [path for pattern in patterns for path in sorted(ROOT.glob(pattern))]
@@ -110,7 +115,7 @@ def passes(version: Version, python: Path, everything: bool) -> bool:
         return done.returncode == 0
 
     loops = ["asyncio", "uvloop", *(["eager"] if version >= (3, 12) else [])]
-    with ThreadPoolExecutor(len(loops)) as pool:  # the tests mostly wait
+    with ThreadPoolExecutor(len(loops)) as pool:  # The tests mostly wait.
         return all(list(pool.map(on, loops)))
 
 

@@ -1,4 +1,4 @@
-"""The doctor on clusters of three nodes: well, short of one or two, misadvertised, begun anew."""
+"""Tests the doctor on clusters that are healthy, have lost nodes, or are misconfigured."""
 
 import asyncio
 from functools import partial
@@ -54,7 +54,10 @@ async def test_from_health_to_the_loss_of_the_majority(tmp_path: Path, dynamic: 
 
 
 async def test_advertised_addresses_that_are_mixed_up(tmp_path: Path) -> None:
-    """By one listener all brokers are behind one address; another is missing on one broker."""
+    """One listener advertises the same address for all brokers.
+
+    Another is missing on one broker.
+    """
     cluster = RunningCluster(tmp_path)
     balanced, partial_ = ([free_port() for _ in cluster.nodes] for _ in range(2))
     for node, one, other in zip(cluster.nodes, balanced, partial_, strict=True):
@@ -105,7 +108,7 @@ async def test_empty_voters_that_have_elected_each_other(tmp_path: Path) -> None
 
 
 async def test_nodes_of_one_cluster_id_with_different_topics(tmp_path: Path) -> None:
-    """Each was made its own only voter."""
+    """Each node was configured as the only voter of its own quorum."""
     cluster = RunningCluster(tmp_path, 2)
     try:
         for node in cluster.nodes:

@@ -1,4 +1,4 @@
-"""The steps of docs/operating.md, run by a shell as they stand."""
+"""Runs the commands of docs/operating.md in a shell, exactly as the page shows them."""
 
 import re
 import shutil
@@ -35,7 +35,7 @@ def verify_unit(machine: Machine) -> None:
     done = subprocess.run(
         ["systemd-analyze", "verify", machine.unit], capture_output=True, text=True, check=False
     )
-    # It finds fault with `nobody`, who stands in for the page's user.
+    # systemd warns about the user `nobody`, which replaces the page's user here.
     lines = [line for line in done.stderr.splitlines() if "Special user nobody" not in line]
     assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
 
@@ -86,7 +86,7 @@ async def test_a_whole_cluster_is_taken_back() -> None:
                 machine.run(stop)
             for machine in (first, *others):
                 machine.run("\n".join(copying))
-            # A start returns only when there is a majority.
+            # The start command returns only once a majority of the voters is running.
             for machine in others:
                 machine.run(f"{start} > /dev/null 2>&1 &")
             first.run(f"{start}\n{UNTIL_HEALTHY}")
@@ -123,7 +123,7 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
 
 async def test_a_node_becomes_apache_kafka_and_comes_back() -> None:
     apache.install()
-    with machines(1, as_ourselves=True) as (machine,):  # the jars are in our home
+    with machines(1, as_ourselves=True) as (machine,):  # Only this user can read the jars.
         machine.set_up()
         kafka = apache.command("kafka.Kafka", [], apache.TOOL_FLAGS)
         machine.add_program("/opt/kafka/bin/kafka-server-start.sh", kafka)

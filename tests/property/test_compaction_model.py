@@ -1,7 +1,7 @@
-"""Compaction against a dict, with a crash at any file operation of a pass on a simulated disk.
+"""Compares log compaction with a dict, with a crash at any file operation of a cleaner pass.
 
-`unit/log/compaction_world.py` tells what is played and what must hold after each pass and crash.
-More lives than a test run has time for: set COMPACTION_STORIES to their number.
+`unit/log/compaction_world.py` describes the steps and the invariants. Set COMPACTION_STORIES to run
+more random histories than the default.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ PASSES = 6
 
 @pytest.fixture(autouse=True)
 def without_log_lines() -> Iterator[None]:
-    """Hundreds of recoveries tell what they repaired."""
+    """Silence the log, because hundreds of recoveries would report their repairs."""
     log = logging.getLogger("minikafka.log")
     log.disabled = True
     yield
@@ -48,7 +48,7 @@ def test_a_crash_at_every_file_operation_of_a_pass(power: bool, moment: CrashTim
             for operation in count(1):
                 life = story(Random(seed), rounds=2, crash=(operation, power, moment))
                 if not runner.run(life).crashes:
-                    break  # the pass has fewer operations
+                    break  # The pass has no more operations.
                 operations += 1
     assert operations >= 8 * PASSES
 

@@ -1,7 +1,7 @@
-"""Whatever happens to a consumer group: no partition has two owners, and in the end all are shared.
+"""In a consumer group, no partition ever has two owners, and all are assigned in the end.
 
-Members of both protocols come, go, fall silent and lose answers; topics change; the coordinator
-moves, with and without compaction; appends fail.
+Members of both protocols join, leave, stop sending heartbeats and lose responses. Topics change,
+appends fail, and the coordinator moves with and without compaction.
 """
 
 from random import Random
@@ -26,8 +26,10 @@ _OUT = (
 
 
 class NewClient:
-    """A consumer of the new protocol. It sends everything again when it does not know what became
-    of its last heartbeat, and starts over when it is told that it is out."""
+    """A consumer that uses the KIP-848 protocol.
+
+    It resends its full state after a lost heartbeat response, and rejoins after it is fenced.
+    """
 
     def __init__(self, bench: Bench, name: str, instance_id: str | None) -> None:
         self.member = ConsumerMember(
@@ -68,14 +70,14 @@ class NewClient:
             self.member.beat(member_epoch=-1)
 
     def restart(self, name: str) -> "NewClient":
-        """A static member goes for a moment and is back with a new member id."""
+        """Leave temporarily as a static member, and return a client with a new member id."""
         if self.member.epoch > 0:
             self.member.beat(member_epoch=-2)
         return NewClient(self.member.bench, name, self.member.instance_id)
 
 
 class OldClient:
-    """A consumer of the classic protocol that gives everything up before it joins again."""
+    """A consumer that uses the classic protocol and gives up all partitions before it rejoins."""
 
     def __init__(self, bench: Bench) -> None:
         self.bench = bench
@@ -91,12 +93,12 @@ class OldClient:
         return {(topic_id, index) for index in self.member.owned.get("t", [])}
 
     def beat(self, *, loses_answer: bool = False) -> None:
-        """Go on from where it is: an answer may have come since. None is lost here."""
+        """Take the next protocol step. This client never loses a response."""
         member = self.member
         if member.asked == "joined":
             self.take_joined(member.joined)
         elif member.asked == "synced" and member.synced is None:
-            return  # the leader has not assigned yet
+            return  # The leader has not sent the assignment yet.
         elif member.generation < 0 or member.synced_badly or member.beat():
             self.join()
 
@@ -127,11 +129,14 @@ class OldClient:
         member.sync(shares)
 
     def leave(self) -> None:
-        """It just dies."""
+        """Do nothing, because this client dies without leaving the group."""
 
 
 def check_owners(bench: Bench, clients: list[Any]) -> None:
-    """Among the members of a consumer group; who was thrown out may not know it yet."""
+    """Assert that no partition has two owners.
+
+    Removed members may not know yet, and are ignored.
+    """
     group = bench.shard.state.modern_groups.get("g")
     if group is None:
         return
@@ -173,7 +178,7 @@ def step(
 
 def settle(bench: Bench, clients: list[Any]) -> None:
     bench.refuses = False
-    bench.wait(60_000)  # whoever is gone is out
+    bench.wait(60_000)  # The sessions of dead members expire.
     for _ in range(30):
         for client in clients:
             client.beat()

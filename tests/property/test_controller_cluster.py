@@ -1,7 +1,7 @@
-"""A controller of five brokers in any order of events: what it decides must hold together.
+"""The controller's decisions stay consistent for any order of events on five brokers.
 
-The model of `harness.controller_world` knows what each replica holds, so it can say whether an
-election has lost what was acknowledged, not only whether the ISR looks right.
+The model in `harness.controller_world` tracks the records of each replica. It can therefore detect
+whether an election has lost acknowledged records, not only whether the ISR looks right.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ REPLICAS = st.lists(BROKERS, unique=True, min_size=1, max_size=4)
 
 
 class ControllerMachine(RuleBasedStateMachine):
-    """`epochs` and `unclean` are what each partition was seen to be before."""
+    """Applies random events to a controller. `epochs` holds each partition's previous epochs."""
 
     elr = True
 
@@ -44,7 +44,7 @@ class ControllerMachine(RuleBasedStateMachine):
             self.world.apply(broker_id)
 
     def broker(self, broker_id: int) -> Broker | None:
-        """It, if it runs and has not been told to register anew."""
+        """Return the broker if it is running and its registration is current, otherwise None."""
         broker = self.world.brokers[broker_id]
         registered = self.world.image.brokers.get(broker_id)
         if not broker.alive or registered is None or registered.epoch != broker.epoch:
@@ -55,7 +55,7 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @rule(broker_id=BROKERS, power=st.booleans())
     def kill(self, broker_id: int, power: bool) -> None:
-        # Without eligible replicas an unclean stop is not told: what is on disk is trusted.
+        # Without ELR the controller ignores unclean shutdowns, so a power loss could lose data.
         self.world.kill(broker_id, power=power and self.elr)
 
     @rule(broker_id=BROKERS)
@@ -75,7 +75,7 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @rule(broker_id=BROKERS, works=st.booleans())
     def start(self, broker_id: int, works: bool) -> None:
-        """Its process, unless it runs; up to date and unfenced if it `works`."""
+        """Start a broker if it is down. With `works`, it also catches up and is unfenced."""
         self.world.start(broker_id)
         if works and self.broker(broker_id):
             self.world.apply(broker_id)
@@ -121,7 +121,9 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @rule(topic=TOPICS, leader_id=BROKERS, without=st.sets(BROKERS))
     def report(self, topic: str, leader_id: int, without: set[int]) -> None:
-        """A leader reports some of those that are in sync as far as it knows, and itself."""
+        """Let a leader propose an ISR of itself and some of the replicas that it considers
+        in sync.
+        """
         leader = self.broker(leader_id)
         if leader is None or not leader.leads(topic) or topic not in self.world.image.topics:
             return
@@ -131,7 +133,7 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @rule(topic=TOPICS)
     def settle(self, topic: str) -> None:
-        """Everybody who runs knows all, follows, and is in sync."""
+        """Bring all running brokers up to date and into the ISR."""
         for broker_id in self.world.brokers:
             self.apply(broker_id)
         for broker_id in self.world.brokers:
@@ -156,11 +158,11 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @rule()
     def another_controller(self) -> None:
-        """One that has only read the log takes over."""
+        """Fail over to a controller that knows only the metadata log."""
         self.world.controller.reload(MetadataLoader(self.world.replayed()))
         self.world.take(self.world.controller.activate([], self.world.now_ms))
 
-    # -- what must hold ---------------------------------------------------------------------------
+    # -- invariants
 
     @invariant()
     def partitions_hold_together(self) -> None:
@@ -199,7 +201,9 @@ class ControllerMachine(RuleBasedStateMachine):
 
     @invariant()
     def acknowledged_records_are_not_lost(self) -> None:
-        """An unclean leader may have lost some, and says that it recovers."""
+        """Only an uncleanly elected leader, which is marked as recovering, may have
+        lost records.
+        """
         for name, topic in self.world.image.topics.items():
             lost = self.world.lost(name)
             if lost and topic.partitions[0].leader_recovery_state:

@@ -1,4 +1,4 @@
-"""Whatever is written as JAAS reads back; other text is refused without being quoted."""
+"""Valid JAAS text is parsed correctly, and errors never quote the text, which may hold secrets."""
 
 import pytest
 from hypothesis import given, seed

@@ -1,4 +1,4 @@
-"""A coordinator's log read for the newest record of each key: nothing else may come of it."""
+"""Loading a coordinator's log yields exactly the latest record of each key."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -23,7 +23,7 @@ Contents = dict[bytes, bytes | None]
 
 
 class Commit(NamedTuple):
-    """Some keys with their values, as one batch."""
+    """A batch of keys and values."""
 
     pairs: Sequence[tuple[bytes, bytes | None]]
     codec: int = Codec.NONE
@@ -31,14 +31,14 @@ class Commit(NamedTuple):
 
 
 class End(NamedTuple):
-    """The marker that ends what a producer has open."""
+    """The marker that ends a producer's open transaction."""
 
     producer_id: int
     committed: bool
 
 
 keys = st.sampled_from([b"a", b"b", b"c", b"dd", b"ee"])
-# Mostly as long as each other, as offsets are, so that batches look alike.
+# Most values have the same length, as committed offsets do, so that batches look alike.
 values = st.sampled_from([b"1111", b"2222", b"3333", b"", b"1\x00\x08a\x08", None])
 pairs = st.lists(st.tuples(keys, values), min_size=1, max_size=4)
 uncompressed, nobody = st.just(Codec.NONE), st.just(NO_PRODUCER)
@@ -54,7 +54,7 @@ events = st.one_of(
 
 
 def write(log: Sequence[Commit | End]) -> list[bytes]:
-    """The batches, one after the other."""
+    """Encode the events as consecutive batches."""
     batches, offset = [], 0
     for event in log:
         if isinstance(event, End):
@@ -79,7 +79,7 @@ def write(log: Sequence[Commit | End]) -> list[bytes]:
 
 
 def compacted(log: Sequence[Commit | End]) -> Contents:
-    """The newest value of each key, but for those of transactions that were aborted."""
+    """Return the latest value of each key, ignoring aborted and open transactions."""
     newest: dict[bytes, tuple[int, bytes | None]] = {}
     waiting: dict[int, list[tuple[int, bytes, bytes | None]]] = {}
     offset = 0
@@ -110,8 +110,10 @@ def read(batches: Sequence[bytes]) -> LatestRecords:
 
 
 def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Contents:
-    """What a state machine that replays them knows in the end, when open transactions of the
-    producers `committed` are."""
+    """Return the state after replaying the entries.
+
+    The open transactions of the producers in `committed` count as committed.
+    """
     contents: Contents = {}
     for entry in reversed(entries):
         if isinstance(entry, PendingRecord):
@@ -126,7 +128,7 @@ def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Content
 
 @given(st.lists(events, max_size=30), st.sets(st.sampled_from([7, 8])))
 def test_the_newest_record_of_each_key_counts(log: list[Commit | End], committed: set[int]) -> None:
-    """Also when the marker of a transaction comes after the loading."""
+    """This also holds if a transaction's marker arrives after the log was loaded."""
     entries = read(write(log)).take_newest_first()
     ends = [End(producer_id, committed=True) for producer_id in committed]
     assert replayed(entries, [*committed]) == compacted([*log, *ends])

@@ -1,7 +1,7 @@
-"""The log loses nothing that was flushed and always opens, wherever it crashes.
+"""After a crash at any point, the log can be opened and has lost nothing that was flushed.
 
-Scenarios run on a simulated disk once for each of their file operations and crash there; the long
-run is `PYTHONPATH=tests python -m long_runs.crashes`.
+Each scenario runs on a simulated disk, once for each file operation at which it can crash. The long
+version is `PYTHONPATH=tests python -m long_runs.crashes`.
 """
 
 import asyncio

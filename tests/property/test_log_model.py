@@ -1,4 +1,4 @@
-"""A partition's log against a list of batches: appends, rolls, cuts, clean stops and crashes."""
+"""Compares a partition's log with a list of batches across appends, truncations and crashes."""
 
 import shutil
 import tempfile
@@ -15,7 +15,7 @@ SMALL = {"segment_bytes": 1200, "index_interval_bytes": 150, "file_delete_delay_
 
 
 class Stored:
-    """One batch of the model."""
+    """A batch in the model."""
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -23,7 +23,7 @@ class Stored:
 
 
 class LogMachine(RuleBasedStateMachine):
-    """`self.batches` is what the log must hold, whatever happens to the process."""
+    """Applies random operations to a log. `batches` is what the log must contain."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -39,7 +39,7 @@ class LogMachine(RuleBasedStateMachine):
         self.log.close(clean=False)
         shutil.rmtree(self.directory)
 
-    # -- what a broker does -----------------------------------------------------------------------
+    # -- broker operations
 
     @rule(
         count=st.integers(1, 5),
@@ -51,7 +51,7 @@ class LogMachine(RuleBasedStateMachine):
     def append(self, count: int, size: int, producer: int, transactional: bool, ts: int) -> None:
         sequence, epoch = -1, -1
         if producer >= 0:
-            ts = max(ts, 0)  # without a timestamp a producer has expired when it is reloaded
+            ts = max(ts, 0)  # Without a timestamp, the producer would expire on reload.
             known = self.log.producers.entries.get(producer)
             sequence = 0 if known is None else known.last_sequence + 1
             epoch = 0
@@ -108,7 +108,7 @@ class LogMachine(RuleBasedStateMachine):
         assert base <= self.start
         self.batches = [one for one in self.batches if one.header.base_offset >= base]
 
-    # -- what happens to it -----------------------------------------------------------------------
+    # -- restarts and crashes
 
     @rule()
     def stop_and_start(self) -> None:
@@ -128,7 +128,7 @@ class LogMachine(RuleBasedStateMachine):
         if lost and data:
             first_lost = data[max(0, len(data) - lost)]
             del data[-lost:]
-            if garbage:  # which must not happen to be what was lost
+            if garbage:  # The garbage must differ from the lost bytes.
                 garbage = bytes([first_lost ^ 1]) + garbage[1:]
         intact = len(data)
         if flipped is not None and data:
@@ -151,9 +151,9 @@ class LogMachine(RuleBasedStateMachine):
             self.batches, self.end = [], self.start
 
     def _covered(self, at: int, base_offset: int) -> int:
-        """A byte at or behind `at` that the CRC, the length or the magic covers.
+        """Return the first position from `at` on where the log can detect corruption.
 
-        Base offset and leader epoch lie outside of the CRC: a leader stamps them.
+        The CRC does not cover the base offset and the leader epoch, which the leader sets.
         """
         position = 0
         for one in self.batches:
@@ -165,7 +165,7 @@ class LogMachine(RuleBasedStateMachine):
                 position += len(one.data)
         return at
 
-    # -- what must hold ---------------------------------------------------------------------------
+    # -- invariants
 
     @invariant()
     def the_log_is_the_list(self) -> None:
@@ -215,7 +215,7 @@ class LogMachine(RuleBasedStateMachine):
 
 
 def whole_batches(data: bytes) -> list[bytes]:
-    """The batches of a fetch, without a truncated last one."""
+    """Split a fetch into batches, dropping a truncated last batch."""
     found, position = [], 0
     while position + 61 <= len(data):
         end = position + read_header(data, position).size_bytes

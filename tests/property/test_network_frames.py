@@ -1,4 +1,4 @@
-"""However requests are cut, interleaved and delayed, the same requests come out, in order."""
+"""Requests arrive intact and in order, however their bytes are split, interleaved or delayed."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -28,7 +28,7 @@ def run(main: Coroutine[object, object, None]) -> None:
 
 
 def body_of(number: int, size: int) -> bytes:
-    """Bytes that differ between requests and positions."""
+    """Return a body whose bytes depend on the request's number and on the position."""
     seed = bytes((number * 7 + i) % 251 for i in range(min(size, 1009)))
     return (seed * (size // len(seed) + 1))[:size]
 
@@ -81,7 +81,11 @@ def test_frames_cut_anywhere_come_out_the_same(sizes: list[int], cuts: list[int]
 def test_answers_keep_the_order_whatever_completes_first(
     kinds: list[str], cuts: list[int], limit: int, choices: Random
 ) -> None:
-    """'sync' answers at once, 'async' waits, 'passable' lets others pass, 'late' does so later."""
+    """Requests are of four kinds.
+
+    `sync` is answered immediately, and `async` later. `passable` lets further Produce requests
+    start while it waits, and `late` allows that only after a while.
+    """
 
     async def main() -> None:
         waiting: dict[int, tuple[str, Exchange]] = {}
@@ -91,7 +95,8 @@ def test_answers_keep_the_order_whatever_completes_first(
         def serve(exchange: Exchange, frame: memoryview) -> None:
             number = int(bytes(frame[2:8]))
             kind = kinds[number]
-            # The rule, said again: all earlier ones answered, or all of them passable Produces.
+            # A request may start only if all earlier ones are answered or are passable Produce
+            # requests.
             assert served == list(range(number))
             if waiting:
                 assert bytes(frame[:2]) == PRODUCE
@@ -167,7 +172,7 @@ def test_memory_stays_within_its_budget_and_everybody_completes(
         streams = [
             b"".join(framed(body_of(n, size)) for n, size in enumerate(sizes)) for sizes in requests
         ]
-        # What had been read when memory ran out is charged without asking: one scratch each.
+        # Each connection may have read one scratch buffer before the memory ran out.
         slack = len(wires) * 256 * KIB
         for who, step in steps:
             index = who % len(wires)

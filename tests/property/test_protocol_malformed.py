@@ -1,4 +1,4 @@
-"""No bytes make a decoder raise anything but ProtocolError, loop long or allocate much."""
+"""For any input, decoders raise only ProtocolError, finish quickly and allocate little memory."""
 
 import contextlib
 import random
@@ -26,7 +26,7 @@ EVERYTHING = [
     for cls in CLASSES.values()
     for version in range(cls.versions[0], cls.versions[1] + 1)
 ]
-# Lengths, counts and varints that promise more than there is, or that no length may be.
+# These lengths, counts and varints are invalid or exceed the available data.
 HOSTILE = [
     b"\x7f\xff\xff\xff",
     b"\x80\x00\x00\x00",
@@ -43,7 +43,7 @@ HOSTILE = [
 
 
 def attempt(cls: type[Message], version: int, data: bytes) -> None:
-    """What decodes must be within the input, and must be encodable again."""
+    """Decode `data`. If that succeeds, check that the message can be encoded and decoded again."""
     try:
         message, end = decode(cls, version, data)
     except ProtocolError:
@@ -84,7 +84,7 @@ def test_random_bytes_in_every_class_and_version() -> None:
 
 @pytest.mark.parametrize("pattern", HOSTILE, ids=bytes.hex)
 def test_hostile_lengths_allocate_nothing(pattern: bytes) -> None:
-    for cls, version in EVERYTHING:  # compiles outside of the measured part
+    for cls, version in EVERYTHING:  # Compile the decoders before measuring.
         attempt(cls, version, b"")
     tracemalloc.start()
     try:

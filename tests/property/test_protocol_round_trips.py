@@ -1,4 +1,4 @@
-"""Whatever a message holds, its bytes decode to the same message: every class in every version."""
+"""Every message class, in every version, decodes to the message that was encoded."""
 
 import random
 import uuid
@@ -30,7 +30,7 @@ INTEGERS = {
 }
 
 
-# A value for every primitive, by hypothesis …
+# These strategies generate values with Hypothesis.
 
 
 def primitive(name: str) -> st.SearchStrategy[Any]:
@@ -59,7 +59,7 @@ def struct(cls: type[Struct], version: int) -> st.SearchStrategy[Any]:
     return st.builds(cls, **fields)
 
 
-# … and by a plain random source, which is fast enough to fill every class in every version
+# These functions use plain random values, which is fast enough for every class and version.
 
 
 def random_primitive(name: str, source: random.Random) -> Any:

@@ -1,4 +1,4 @@
-"""Quorums of whole hosts in the simulation: what a quorum promises, on disks and over a network."""
+"""Tests the metadata quorum with simulated disks and a simulated network."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from minikafka.server.raft_runtime.description import describe_quorum
 
 
 async def acknowledge(cluster: SimulatedQuorum, count: int) -> None:
-    """Write so many values and wait until each is acknowledged."""
+    """Write `count` values and wait until all are acknowledged."""
     wanted = len(cluster.acknowledged) + count
     cluster.write(count)
     await cluster.until("all is acknowledged", lambda: len(cluster.acknowledged) == wanted)

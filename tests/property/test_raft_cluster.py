@@ -1,4 +1,4 @@
-"""Quorums of three and five under crashes, power loss, cut links and resignations, seed by seed."""
+"""Tests Raft with three and five nodes under crashes, power loss, network cuts and resignations."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_a_cold_start_takes_no_election_timeout() -> None:
 
 
 def test_who_only_follows_finds_the_next_leader_as_soon_as_there_is_one() -> None:
-    """Or whatever brokers ask of the controller would wait for the fetch timeout of two seconds."""
+    """Otherwise, brokers' requests to the controller would wait for the 2 s fetch timeout."""
     slowest = 0
     for seed in range(30):
         cluster = RaftCluster(seed, 5, voters=3)

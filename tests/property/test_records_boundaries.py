@@ -1,4 +1,4 @@
-"""The fast walk over record boundaries says the same as reading record after record."""
+"""The fast scan of record boundaries gives the same result as decoding each record."""
 
 import pytest
 from hypothesis import example, given, settings
@@ -15,7 +15,7 @@ Outcome = tuple[int, int, bool] | str
 
 
 def plainly(data: bytes, count: int) -> Outcome:
-    """What `walk` should find."""
+    """Compute the expected result of `walk_records` by decoding each record."""
     start = 0
     seen = []
     try:
@@ -43,7 +43,7 @@ def compare(data: bytes, count: int) -> None:
 
 @st.composite
 def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
-    """Stretches of records that look alike, as producers write them, some of them long."""
+    """Generate runs of similar records, as producers write them."""
     records: list[bytes] = []
     first_offset = draw(st.sampled_from([0, 0, 0, 20, 8150]))
     for _ in range(draw(st.integers(1, 4))):

@@ -1,4 +1,4 @@
-"""What is built is read, whatever it is; what is mangled is refused, however it is mangled."""
+"""Any built batch can be decoded, and corrupted batches raise only the expected errors."""
 
 from contextlib import suppress
 
@@ -84,7 +84,7 @@ def test_a_validated_batch_holds_the_same_records(
 
 @st.composite
 def mangled(draw: st.DrawFn) -> bytes:
-    """A batch with some bytes changed, added or gone; sometimes with its CRC made right."""
+    """Generate a batch with changed, added or removed bytes, sometimes with a matching CRC."""
     data = bytearray(build_batch(draw(FIELDS), codec=draw(CODECS)))
     for _ in range(draw(st.integers(1, 4))):
         at = draw(st.integers(0, max(len(data) - 1, 0)))

@@ -1,4 +1,4 @@
-"""Whatever a Java program stores as properties reads back; whatever is read raises nothing else."""
+"""Properties files written by Java are parsed correctly, and bad input raises the right errors."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,7 +13,7 @@ KEYS = sorted([*BrokerSettings.declarations, *accepted_settings()])
 
 
 def stored(text: str, *, is_key: bool) -> str:
-    """As java.util.Properties.store writes it."""
+    """Escape text as java.util.Properties.store does."""
     letters = []
     for position, letter in enumerate(text):
         if letter == " ":

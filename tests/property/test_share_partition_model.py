@@ -1,5 +1,6 @@
-"""The share partition, which keeps ranges, beside a model that keeps each record by itself; and the
-coordinator's merging of what it is told.
+"""Compares the range-based share partition with a model that tracks each record separately.
+
+Also tests how the share coordinator merges state batches.
 """
 
 from dataclasses import dataclass
@@ -30,7 +31,7 @@ class Record:
 
 
 class Batches:
-    """Some of a log's batches, each a range of offsets."""
+    """Some batches of a log, each represented as a range of offsets."""
 
     def __init__(self, batches, aborted):
         self._batches = batches
@@ -48,7 +49,7 @@ class Batches:
 
 
 class World:
-    """A partition, its model, and what the coordinator has stored."""
+    """A share partition, its model, and the state that the coordinator has stored."""
 
     def __init__(self, seed):
         random = self.random = Random(seed)
@@ -141,7 +142,7 @@ class World:
         self.records[:offset] = [Record(True) for _ in range(offset)]
 
     def write(self):
-        """Now and then it is stored and the answer gets lost."""
+        """Store the pending state. Sometimes the response to the write is lost."""
         update = self.partition.unwritten()
         self.stored_start = update.start_offset
         batches = [*self.stored, *map(StateBatch._make, update.batches)]
@@ -153,7 +154,7 @@ class World:
             self.partition.written(update)
 
     def change_leader(self):
-        """What was held is available, with the count that was stored."""
+        """Move the partition to a new leader, where acquired records become available again."""
         self.write()
         self.partition = SharePartition(self.stored_start, self.stored_start, self.stored)
         for record in self.records:

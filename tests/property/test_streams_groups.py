@@ -1,4 +1,4 @@
-"""Whatever happens to a streams group: a task is active once, and in a process at most once."""
+"""In a streams group, a task is active on at most one member and runs at most once per process."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def beat(thread: Thread) -> None:
 
 
 def check_owners(bench: Bench, threads: list[Thread]) -> None:
-    """Among the members; who was thrown out may not know it yet."""
+    """Assert that no task has two owners. Removed members may not know yet, and are ignored."""
     group = bench.shard.state.modern_groups.get("g")
     members = [each for each in threads if group and each.member_id in group.members]
     active = [task for each in members for task in each.active]

@@ -1,4 +1,4 @@
-"""The readers of JKS, PEM and subjects: what was written reads back, and damage is refused."""
+"""The parsers for JKS, PEM and certificate subjects accept valid input and reject damaged input."""
 
 from contextlib import suppress
 
@@ -59,7 +59,7 @@ def test_a_damaged_jks_is_refused(changes) -> None:
     if store != STORE:
         with pytest.raises((StoreError, DerError)):
             jks.read_keys(store, "secret", "secret")
-    with suppress(StoreError, DerError):  # unchecked, the damage reaches every part of the reader
+    with suppress(StoreError, DerError):  # Without the checksum, all of the parser is reached.
         assert [e.key_pem.decode() for e in jks.read_keys(store, None, "secret")] in (
             [],
             [IDENTITIES[1].key_pem()],
@@ -91,7 +91,7 @@ parts = st.dictionaries(st.sampled_from(list(OIDS)), values, min_size=1, max_siz
 @thorough
 @given(st.lists(parts, max_size=4))
 def test_a_subject_reads_back_and_so_is_nobody_elses(name: list[dict[str, str]]) -> None:
-    """Another library reads the text: no value can pass for a further part of the name."""
+    """Another library parses the text, which shows that no value can forge a part of the name."""
 
     def attribute(oid: str, value: str) -> bytes:
         return der(0x30, der(6, OIDS[oid]), der(0x0C, value.encode()))

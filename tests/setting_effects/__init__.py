@@ -1,1 +1,1 @@
-"""What each setting that is read only at the start does, seen in a simulated cluster."""
+"""Checks that each broker setting has its documented effect on a running cluster."""

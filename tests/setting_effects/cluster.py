@@ -1,4 +1,4 @@
-"""What a probe works with: requests to running nodes, their files, and time."""
+"""The cluster that a probe uses to send requests, read files and measure time."""
 
 import asyncio
 from contextlib import contextmanager
@@ -26,7 +26,10 @@ GROUP, TRANSACTION = 0, 1
 
 
 class Cluster:
-    """Entering starts the nodes that are down. `name` is a new topic, group and transaction id."""
+    """The nodes of one probe. Entering the context starts the nodes that are down.
+
+    `name` is unique, and serves as the topic name, group id and transactional id.
+    """
 
     def __init__(self, nodes, name, topic_defaults):
         self.nodes = dict(enumerate(nodes, 1))
@@ -96,7 +99,7 @@ class Cluster:
             channel.close()
 
     async def alter(self, settings):
-        """For the whole cluster where that is allowed, else for broker 1."""
+        """Alter settings cluster-wide where that is allowed, and otherwise on broker 1."""
         settings = self.nodes[1].expand(settings)
         for resource in ("", "1"):
             part = {k: v for k, v in settings.items() if is_per_broker(k) == bool(resource)}
@@ -135,7 +138,7 @@ class Cluster:
     async def produce(
         self, value=b"value", *, key=None, age_s=0, acks=1, broker=1, version=12, **header
     ):
-        """The error code for one record."""
+        """Produce one record and return the error code."""
         batch = build_batch([(self.now_ms() - age_s * 1000, key, value, ())], **header)
         data = TopicProduceData(
             name=self.name, partition_data=[PartitionProduceData(records=batch)]
@@ -146,7 +149,7 @@ class Cluster:
         return response.responses[0].partition_responses[0].error_code
 
     async def coordinator(self, key_type):
-        """The id of the coordinator, once it has loaded its partition."""
+        """Return the coordinator's node id, after giving it time to load its partition."""
         request = FindCoordinatorRequest(key=self.name, key_type=key_type)
 
         async def is_found():
@@ -157,13 +160,15 @@ class Cluster:
         return (await self.ask(request, 3)).node_id
 
     def files(self, suffix, directory=None, broker=1):
-        """Paths in a log's directory, by default that of the probe's topic."""
+        """Return the paths with this suffix in a log directory, by default that of the probe's
+        topic.
+        """
         directory = directory or f"{self.name}-0"
         names = sorted(self.nodes[broker].names(directory))
         return [f"{directory}/{name}" for name in names if name.endswith(suffix)]
 
     def log(self, broker=1):
-        """The segments of the probe's topic, joined."""
+        """Return the concatenated segments of the probe's topic."""
         return b"".join(map(self.nodes[broker].read, self.files(".log", broker=broker)))
 
     async def listed_brokers(self, broker=1):

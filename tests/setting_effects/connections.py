@@ -1,4 +1,4 @@
-"""Probes of the limits on connections and on what they carry."""
+"""Probes for the limits on connections and request sizes."""
 
 import asyncio
 from contextlib import ExitStack, closing
@@ -35,7 +35,7 @@ async def twenty_connections_are_served(cluster, held_by_others=5):
         served = 0
         while served <= 20 and await is_answered(hold_another()):
             served += 1
-    assert 20 - held_by_others <= served <= 20, served  # The admin client and nodes have some.
+    assert 20 - held_by_others <= served <= 20, served  # Nodes and the admin client hold some.
 
 
 connections_in_all = probe({"max.connections": 20})(twenty_connections_are_served)

@@ -53,7 +53,8 @@ async def init_producer(cluster, timeout_ms):
     request = InitProducerIdRequest(
         transactional_id=cluster.name, transaction_timeout_ms=timeout_ms
     )
-    await cluster.ask(InitProducerIdRequest(transactional_id=None), 4, broker)  # a block of ids
+    # This fetches a block of ids.
+    await cluster.ask(InitProducerIdRequest(transactional_id=None), 4, broker)
     await asyncio.sleep(1)
     return await cluster.ask(request, 4, broker)
 

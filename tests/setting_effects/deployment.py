@@ -1,6 +1,6 @@
-"""Probes of listeners, directories and the quorum's members. They need real processes.
+"""Probes for listeners, directories and quorum membership. They need real processes.
 
-`$name` in a value stands for something of each node's own, see `ProcessNode.expand`.
+`$name` in a value is replaced separately for each node. See `ProcessNode.expand`.
 """
 
 from harness.peer import Topic, fetch_request

@@ -1,4 +1,4 @@
-"""Probes of the cleaner, the flusher and the metadata log's upkeep, on real processes."""
+"""Probes for the log cleaner, flushing and metadata log retention. They need real processes."""
 
 import asyncio
 import re
@@ -49,7 +49,7 @@ async def disabled_cleaner(cluster):
     given=EAGER_CLEANER,
 )
 async def a_pass_ends_when_the_offset_map_is_full(cluster):
-    """Shares a cluster with `throttled_cleaner`, whose rate keeps the passes apart."""
+    """This shares a cluster with `throttled_cleaner`, whose low rate separates the passes."""
     await write_dirty_segment(cluster, 100)  # Apache Kafka's map holds 87 keys, minikafka's 13.
     await cluster.until(lambda: cleaned_offset(cluster), 10)
     assert cleaned_offset(cluster) < 100
@@ -58,7 +58,9 @@ async def a_pass_ends_when_the_offset_map_is_full(cluster):
 
 @probe({"log.cleaner.io.max.bytes.per.second": "5000.0"}, given=EAGER_CLEANER)
 async def throttled_cleaner(cluster):
-    """Keeps the cleaner busy until the restart, so it must follow the cleaner's other probes."""
+    """This keeps the cleaner busy until the restart, so it must be the last probe of
+    the cleaner.
+    """
     await write_dirty_segment(cluster, 2, bytes(120_000))
     await assert_stays_dirty(cluster)
     await stop_compacting(cluster)
@@ -87,7 +89,7 @@ async def write_a_megabyte_of_metadata(cluster):
 
 
 def latest_snapshot(cluster):
-    """Its end offset and epoch."""
+    """Return the end offset and the epoch of the latest metadata snapshot."""
     names = (PurePath(path).name for path in cluster.files(".checkpoint", METADATA_LOG))
     return max(map(parse_snapshot_name, names), default=(0, 0))
 

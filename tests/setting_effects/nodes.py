@@ -17,14 +17,14 @@ from minikafka.sim.node import LOG_DIR, PORT
 
 PLANS = (NodePlan(1, "b1", True, True), NodePlan(2, "b2", True, False))
 UNSET = "<unset>"
-"""As a value: the key is left out of the file of a process."""
+"""A setting with this value is left out of the node's properties file."""
 
 
 class SimulatedNode:
     slack_s = 0
-    """How much later than configured something may happen."""
+    """How much later than configured an event may happen."""
     start_s = 0
-    """How long it may take before a node that was started does anything."""
+    """How long a node may take to start."""
 
     def __init__(self, node):
         self.simulated = node
@@ -40,7 +40,7 @@ class SimulatedNode:
         self.simulated.crash(power=False)
 
     def read(self, path):
-        """A file in the log directory; empty if it is not there."""
+        """Return the content of a file in the log directory, or no bytes if it does not exist."""
         found = self.simulated.disk.names.find(f"{LOG_DIR}/{path}")
         return b"" if found is None else bytes(found.data)
 
@@ -59,7 +59,7 @@ class ProcessNode:
 
     def __init__(self, directory, software, node_id):
         node = self._node = _Node(directory, software, node_id)
-        node.jvm_flags = apache.TOOL_FLAGS  # They start fastest.
+        node.jvm_flags = apache.TOOL_FLAGS  # These flags start the JVM fastest.
         self.home, self.host, self.port = directory, node.host, node.port
         self.controller_port, self.extra_port = node.controller_port, free_port()
         self._variables = {}
@@ -95,7 +95,7 @@ class ProcessNode:
         return {k: Template(v).safe_substitute(self._variables) for k, v in settings.items()}
 
     def connections_to(self, *ports):
-        """How many TCP connections the process has opened to these ports. Linux only."""
+        """Return the number of the process's TCP connections to these ports (Linux only)."""
         process = Path(f"/proc/{self._node.pid}")
         held = set()
         for descriptor in (process / "fd").iterdir():

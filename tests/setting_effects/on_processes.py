@@ -1,6 +1,6 @@
-"""The probes on broker processes of Apache Kafka and of minikafka: `make setting-effects`.
+"""Runs the probes on Apache Kafka and minikafka processes: `make setting-effects`.
 
-A JVM takes seconds to start, so probes whose settings do not disturb each other share a cluster.
+A JVM takes seconds to start, so probes whose settings do not conflict share a cluster.
 """
 
 import pytest
@@ -98,7 +98,7 @@ CLUSTERS = {
     ],
 }
 SIMULATED_ONLY = [replicas.partition_limit, replicas.response_limit]
-"""They look at a follower's log between any two of its fetches."""
+"""These probes inspect a follower's log between any two of its fetches."""
 
 ALTERED_CLUSTERS = {
     name: probes for name, probes in CLUSTERS.items() if all(each.is_dynamic for each in probes)

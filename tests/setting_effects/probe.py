@@ -1,4 +1,7 @@
-"""A probe: a few settings, and a function that fails unless each of them is in effect."""
+"""Defines and runs probes.
+
+A probe is a few settings, and a function that fails unless each of them has taken effect.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -39,12 +42,14 @@ class Probe(NamedTuple):
 
 
 def probe(settings, nodes=1, given=None):
-    """`given` are settings that the check needs, but does not test."""
+    """Turn a check into a probe for `settings`. `given` are settings that it needs but does not
+    test.
+    """
     return lambda check: Probe(check, _merged([settings]), nodes, _merged([given or {}]))
 
 
 def probes_of(*modules):
-    """By name."""
+    """Return the probes of these modules, keyed by name."""
     members = (member for module in modules for member in vars(module).items())
     return {name: found for name, found in members if isinstance(found, Probe)}
 
@@ -58,10 +63,10 @@ def _merged(many):
 
 
 class Trial:
-    """Probes that share a cluster. Each is checked once, and again after all nodes were killed.
+    """Runs probes on a shared cluster, once after the start and again after killing all nodes.
 
-    Their settings are in the nodes' files. With `altered`, those of dynamic probes are set while
-    the nodes run instead. Failed checks are raised together, as an ExceptionGroup.
+    The settings are written to the nodes' files. With `altered`, the settings of dynamic probes are
+    applied to the running nodes instead. Failures are raised together as an ExceptionGroup.
     """
 
     def __init__(self, *probes, altered=False):
@@ -111,7 +116,9 @@ class Trial:
                 node.kill()
 
     def _topic_defaults(self, own):
-        """Topic configs that undo for one probe's topics what the other probes have set."""
+        """Return topic configs that shield one probe's topics from the settings of the other
+        probes.
+        """
         foreign = self._tested.keys() - own.settings.keys()
         return {
             key: declared.text(declared.default)

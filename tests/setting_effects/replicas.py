@@ -1,4 +1,4 @@
-"""Probes of the settings of replication and of the brokers' life in a cluster."""
+"""Probes for the settings of replication, broker sessions and shutdown."""
 
 import asyncio
 
@@ -100,7 +100,7 @@ async def a_broker_without_a_controller_gives_up(cluster):
 
 
 async def add_a_throttled_replica(cluster, side):
-    """Broker 1 becomes a follower of broker 2, and does not catch up."""
+    """Add broker 1 as a throttled follower of broker 2, and check that it does not catch up."""
     await cluster.create_topic(replicas=(2,), **{f"{side}.replication.throttled.replicas": "*"})
     for _ in range(4):
         assert await cluster.produce(bytes(600_000), broker=2) == 0

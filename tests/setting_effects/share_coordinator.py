@@ -19,7 +19,7 @@ SNAPSHOT, UPDATE = 0, 1
 
 
 async def find(cluster):
-    """The key of a new topic's partition, and its coordinator once that has loaded."""
+    """Create a topic, and return its share partition key and the id of the key's coordinator."""
     await cluster.create_topic()
     metadata = await cluster.ask(
         MetadataRequest(topics=[MetadataRequestTopic(name=cluster.name)]), 12

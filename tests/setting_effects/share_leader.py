@@ -1,4 +1,4 @@
-"""Probes of the settings of share partitions at their leader."""
+"""Probes for the share group settings that a partition's leader reads."""
 
 from harness.share_worker import ACCEPT, SETTINGS, Queue
 

@@ -1,6 +1,7 @@
-"""Every setting acts: from the file, when altered, and after a restart. A new one needs a probe.
+"""Every setting takes effect from the file, when altered, and after a restart.
 
-These tests run in the simulation; `on_processes.py` runs the same probes on Apache Kafka.
+A new setting needs a probe. These tests run in the simulation, and `on_processes.py` runs the same
+probes on processes of minikafka and Apache Kafka.
 """
 
 from itertools import chain
@@ -48,19 +49,19 @@ NOT_IN_KAFKA = {
     "minikafka.send.path": "cluster/test_wire_bad_input.py",
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
-"""Settings of minikafka's own, and where they are tested."""
+"""The settings that only minikafka has, and the file that tests each."""
 OF_QUOTAS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
-"""See `simulation/test_client_quotas.py`."""
+"""These settings are tested in `simulation/test_client_quotas.py`."""
 OF_LOGINS = {
     *SaslSettings.declarations,
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
 }
-"""They need listeners with SASL, which the tests in `simulation/sasl` and `unit/security` have."""
+"""These settings need SASL listeners, and are tested in `simulation/sasl` and `unit/security`."""
 OF_RIGHTS = set(AuthorizerSettings.declarations)
-"""They need several principals, which `simulation/rights` has."""
+"""These settings need several principals, and are tested in `simulation/rights`."""
 OF_TLS = {*SslSettings.declarations, "security.inter.broker.protocol"}
-"""The simulation has no TLS; `unit/security/tls` shows what each of them does."""
+"""The simulation has no TLS, so these settings are tested in `unit/security/tls`."""
 
 
 @pytest.mark.parametrize("name", PROBES)

@@ -1,4 +1,4 @@
-"""Settings that only tune a part: it must hold the value. Its own tests show what it does."""
+"""Checks that each tuning setting reaches its component. The component's tests show the effect."""
 
 from operator import attrgetter
 
@@ -27,7 +27,7 @@ HELD_AT = {
     "replica.fetch.backoff.ms": (300, "fetcher._backoff._maximum_ms", 300),
     "replica.socket.timeout.ms": (8000, "fetcher._leader._timeout_s", 8),
 }
-"""Setting: its value, where that is held, and as what."""
+"""For each setting: the value to configure, the attribute that holds it, and its value there."""
 
 
 class Parts:

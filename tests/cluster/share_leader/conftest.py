@@ -7,7 +7,7 @@ from harness.broker import RunningBroker
 
 @pytest.fixture(scope="module")
 def scenario_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
-    """Started only when the scenarios run against Apache Kafka."""
+    """A broker process, which is started only when the scenarios run against Apache Kafka."""
     settings = consumer_scenario.SETTINGS | share_worker.SETTINGS
     with RunningBroker(tmp_path_factory.mktemp("queues"), settings) as running:
         yield running

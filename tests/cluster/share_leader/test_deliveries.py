@@ -1,4 +1,4 @@
-"""What the leader of a partition does for a share group, as Apache Kafka does it too."""
+"""Tests how a partition leader delivers records to a share group, as Apache Kafka does."""
 
 import asyncio
 
@@ -100,14 +100,14 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
     worker, offsets = await queue.worker(), []
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
-    assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
+    assert offsets == [2, 3, 4, 5]  # Offsets 2 and 5 are transaction markers.
     assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == 0
     assert await queue.finished() == 6
 
 
 @queue_scenario()
 async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
-    """KAFKA-19227: such a fetch waited for its whole time."""
+    """In KAFKA-19227, such a fetch waited for its full timeout."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(60, 60, 60)
     worker = await queue.worker()
@@ -119,7 +119,7 @@ async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
 
 @queue_scenario()
 async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
-    """KAFKA-18494: records that were only held lie as gaps between those that are stored."""
+    """Records that were acquired but never stored leave gaps in the state (KAFKA-18494)."""
     await queue.create()
     await queue.put(10, 10)
     assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
@@ -129,7 +129,7 @@ async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
 
 @queue_scenario()
 async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world):
-    """KAFKA-17210: it filled the window for ever. And a fetch of no partition got no answer."""
+    """In KAFKA-17210, finished records blocked the window, and an empty fetch got no response."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(150, 5)
     assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
@@ -140,7 +140,7 @@ async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world
 
 @queue_scenario()
 async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(queue, world):
-    """KAFKA-19476."""
+    """This is a regression test for KAFKA-19476."""
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(5, 5)
     worker = await queue.worker()
@@ -153,7 +153,7 @@ async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(q
 
 @queue_scenario()
 async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
-    """KAFKA-19476, too: the record came once more."""
+    """In KAFKA-19476, the record was delivered once more."""
     await queue.create(record_lock_duration_ms=1000, delivery_count_limit=2)
     await queue.put(1)
     worker = await queue.worker()
@@ -164,7 +164,7 @@ async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
 
 @queue_scenario()
 async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world):
-    """KAFKA-19018."""
+    """This is a regression test for KAFKA-19018."""
     await queue.create(NewTopic(world.name, 2))
     worker = await queue.worker()
     await worker.fetch(partitions=(0, 1), max_wait_ms=1500)

@@ -1,5 +1,6 @@
-"""Share partitions while workers, brokers and offsets go and come; and where Apache Kafka 4.3 has
-faults that are not copied. In virtual time.
+"""Tests share partitions in virtual time while workers and brokers fail and offsets change.
+
+Some tests cover bugs of Apache Kafka 4.3 that minikafka does not reproduce.
 """
 
 import asyncio
@@ -148,7 +149,7 @@ async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, wo
     await queue.put(1)
     await world.admin.create_partitions(world.name, 2)
     worker = await queue.worker()
-    await worker.fetch(partitions=(1,))  # without a state
+    await worker.fetch(partitions=(1,))  # This partition has no share state.
     assert worker.partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     unknown = FetchTopic(topic_id=UUID(int=7), partitions=[FetchPartition()])
     await worker.fetch(topics=[unknown])
@@ -254,7 +255,10 @@ async def test_a_pruned_log_has_the_whole_state(queue, world):
 
 
 async def apart(queue, world):
-    """A queue of ten records, and the nodes: its leader, the coordinator, the third."""
+    """Create a queue of ten records with no replica on its share coordinator's node.
+
+    Return the partition's leader, the coordinator and the third node.
+    """
     coordinator = (await queue.coordinator()).node_id
     others = [each for each in (1, 2, 3) if each != coordinator]
     await queue.create(NewTopic(world.name, assignments={0: others}))

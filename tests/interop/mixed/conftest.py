@@ -1,4 +1,7 @@
-"""Clusters of both: `make mixed` runs these, `make interop` does not, for they take minutes."""
+"""Marks the tests of clusters that mix Apache Kafka and minikafka.
+
+They take minutes, so `make mixed` runs them and `make interop` does not.
+"""
 
 from pathlib import Path
 

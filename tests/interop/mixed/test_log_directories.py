@@ -1,4 +1,4 @@
-"""A broker with several log directories under a controller of the other kind."""
+"""Tests a broker with several log directories whose controller runs the other software."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ KINDS = {
 def test_others_lead_what_was_in_a_directory_that_fails(
     kinds: list[Software], tmp_path: Path
 ) -> None:
-    """Apache Kafka's controller leaves it to the broker where a new replica goes, and is told."""
+    """Apache Kafka's controller lets the broker choose a new replica's directory and report it."""
     cluster = RunningCluster(tmp_path, software=kinds, first_id=1)
     deciding, broker = cluster.nodes
     settings = cluster.node_settings | {
@@ -49,7 +49,7 @@ def test_others_lead_what_was_in_a_directory_that_fails(
 
 
 def in_the_way_of_checkpoints(directory: Path) -> bool:
-    """Put a directory where the next checkpoint is to be written; not while one is being."""
+    """Block the next checkpoint with a directory. Return False while one is being written."""
     try:
         (directory / "replication-offset-checkpoint.tmp").mkdir()
     except FileExistsError:
@@ -58,7 +58,7 @@ def in_the_way_of_checkpoints(directory: Path) -> bool:
 
 
 def logs_by_directory(directories: list[Path]) -> list[set[int]] | None:
-    """Which partitions lie in each, once all do."""
+    """Return the partitions in each directory, or None until all partitions exist."""
     found = [
         {int(path.name.rsplit("-", 1)[1]) for path in directory.glob("spread-*")}
         for directory in directories

@@ -1,7 +1,7 @@
-"""Apache Kafka and minikafka in one quorum, one set of replicas, one set of coordinators.
+"""Apache Kafka and minikafka share one quorum, replicate each other and hand over coordinators.
 
-`MINIKAFKA_INTEROP_TARGET=kafka` puts Apache Kafka in minikafka's place: what fails then is wrong
-with the test.
+MINIKAFKA_INTEROP_TARGET=kafka replaces minikafka with Apache Kafka. A test that fails then is
+wrong.
 """
 
 from collections.abc import Callable, Iterator
@@ -19,9 +19,8 @@ from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 OURS = target()
 APACHE = Software.APACHE
 TIMEOUT_S = 120.0
-# What librdkafka takes for final in an answer of a coordinator, and what passes when that is there
-# and has read its log: Apache Kafka's does both in threads of its own, and answers so for a tenth
-# of a second after others have begun to name it.
+# librdkafka treats these errors as final, although they are transient. Apache Kafka returns them
+# for about 100 ms after other brokers start to name it as the coordinator.
 _MOVING = {
     confluent_kafka.KafkaError.NOT_COORDINATOR,
     confluent_kafka.KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
@@ -43,7 +42,7 @@ def cluster(
     request: pytest.FixtureRequest, dynamic: bool, tmp_path: Path
 ) -> Iterator[RunningCluster]:
     kinds = KINDS[request.param]
-    # Enough that every node coordinates some groups.
+    # With this many partitions, every node coordinates some groups.
     settings = {"offsets.topic.num.partitions": "9"}
     with RunningCluster(
         tmp_path, settings=settings, software=kinds, first_id=1, dynamic=dynamic
@@ -52,7 +51,7 @@ def cluster(
 
 
 def test_every_node_dies_in_turn(cluster: RunningCluster) -> None:
-    """kill -9 and restart of each node under load, whatever it led."""
+    """Kill and restart each node under load, whatever it leads."""
     with loaded(cluster) as load:
         for node in cluster.nodes:
             node.kill()
@@ -63,7 +62,7 @@ def test_every_node_dies_in_turn(cluster: RunningCluster) -> None:
 
 
 def test_nodes_of_either_kind_lead_the_quorum(cluster: RunningCluster) -> None:
-    """Each of them comes to lead it when its leader is killed, and creates a topic."""
+    """Each node in turn becomes the quorum leader and creates a topic."""
     with loaded(cluster) as load:
         for node in cluster.nodes:
             leader = cluster.controller()
@@ -78,11 +77,12 @@ def test_nodes_of_either_kind_lead_the_quorum(cluster: RunningCluster) -> None:
 
 
 def kill_followed_by(cluster: RunningCluster, leader: Node, node: Node) -> None:
-    """Kill the leader of the quorum while nobody but `node` has all that was decided."""
+    """Kill the quorum leader at a moment when only `node` has the whole metadata log."""
     (behind,) = (other for other in cluster.nodes if other not in (leader, node))
     behind.pause()
     try:
-        # The first decision answers the fetch that waits for one, the second it does not ask for.
+        # The first record still reaches the paused node through its waiting fetch, but the second
+        # does not.
         for name in "first", "second":
             topic = f"{name}-before-{node.node_id}"
             cluster.create_topic(topic, assignment=[[leader.node_id, node.node_id]])
@@ -92,7 +92,7 @@ def kill_followed_by(cluster: RunningCluster, leader: Node, node: Node) -> None:
 
 
 def test_nodes_of_either_kind_lead_partitions(cluster: RunningCluster) -> None:
-    """Every node leads the partition it is preferred for, while two of the others follow."""
+    """Every node leads its preferred partition while the other two follow."""
     with loaded(cluster) as load:
         cluster.elect_preferred(TOPIC, PARTITIONS)
         cluster.wait_for_preferred_leaders(TOPIC)
@@ -104,7 +104,7 @@ def test_nodes_of_either_kind_lead_partitions(cluster: RunningCluster) -> None:
 
 
 def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None:
-    """What a group committed to one kind is known to the coordinator that comes after it."""
+    """Offsets that were committed to one software are found by the next coordinator."""
     with loaded(cluster) as load:
         load.goes_on()
         for node in cluster.nodes:
@@ -116,8 +116,8 @@ def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None
             after = cluster.until(
                 "another coordinator", lambda g=group, n=node: other(cluster, g, n)
             )
-            # Apache Kafka's coordinator answers from what its high watermark has passed, and a new
-            # leader learns of that when its followers have fetched: at first it knows nothing.
+            # Apache Kafka's coordinator responds from the state at its high watermark. A new leader
+            # learns that only after its followers have fetched, so at first it knows no offsets.
             cluster.until(
                 f"what node {node.node_id} was told, at node {after.node_id}",
                 lambda g=group: committed(cluster, g) == 42,
@@ -131,7 +131,7 @@ def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None
 
 @pytest.mark.parametrize("static", [True, False], ids=["static", "dynamic"])
 def test_a_cluster_is_moved_in_place_and_back(static: bool, tmp_path: Path) -> None:
-    """Node by node on the same directories, under load, from Apache Kafka to minikafka and back."""
+    """Migrate node by node from Apache Kafka to minikafka and back, under load and in place."""
     with (
         RunningCluster(tmp_path, software=APACHE, first_id=1, dynamic=not static) as cluster,
         loaded(cluster) as load,
@@ -159,7 +159,7 @@ def has_offsets(cluster: RunningCluster) -> bool:
 
 
 def coordinated_by(cluster: RunningCluster, node: Node) -> str:
-    """A group, not used yet, that this node coordinates."""
+    """Return an unused group id that this node coordinates."""
     names = (f"group-{node.node_id}-{number}" for number in count())
 
     def next_name_if_coordinated() -> str | None:
@@ -205,7 +205,7 @@ def committed(cluster: RunningCluster, group: str) -> int:
 def unless_moving(
     question: Callable[[], list[confluent_kafka.TopicPartition] | None],
 ) -> list[confluent_kafka.TopicPartition] | None:
-    """The answer of a coordinator; None while it has just come or is about to go."""
+    """Return the result of a call to a coordinator, or None while the coordinator is moving."""
     try:
         return question()
     except confluent_kafka.KafkaException as error:

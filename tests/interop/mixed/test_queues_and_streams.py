@@ -1,7 +1,7 @@
-"""Share groups and streams groups whose leader and coordinators are each of either kind.
+"""Tests share and streams groups whose leaders and coordinators run either software.
 
-Every topic has one partition on all nodes, so a role is moved by electing another leader. The node
-that takes it over knows only what the other kind has written.
+Each topic has a replica on every node, so electing another leader moves a role. The node that takes
+over knows only what the other software has written.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ OTHER = {"kafka": "ours", "ours": "kafka"}
 SETTINGS = {
     **queue_workers.QUICK_GROUPS,
     **word_count.QUICK_GROUPS,
-    # A state is read from a snapshot and from updates behind it.
+    # With this setting, loading a state reads both a snapshot and later updates.
     "share.coordinator.snapshot.update.records.per.snapshot": "3",
 }
 
@@ -55,12 +55,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def name() -> str:
-    """Of a topic and its group."""
+    """A unique name for a topic and its group."""
     return uuid4().hex
 
 
 def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
-    """Returns when all nodes know that `node` leads the topic."""
+    """Make `node` the leader of the topic, and wait until all nodes know that."""
     replicas = [each.node_id for each in (node, *cluster.others(node))]
     moved = ReassignableTopic(name=topic, partitions=[ReassignablePartition(replicas=replicas)])
     request = AlterPartitionReassignmentsRequest(timeout_ms=10_000, topics=[moved])
@@ -75,11 +75,11 @@ def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
 
 
 def place(cluster: RunningCluster, kinds: dict[str, str]) -> None:
-    """Have a node of the given kind lead each topic."""
+    """Move each topic's leadership to a node that runs the given software."""
     for topic, kind in kinds.items():
         hand_over(cluster, topic, cluster[NODES[kind]])
-    # A new coordinator of Apache Kafka may show an older state, or not answer, until its next
-    # write. This makes both coordinators write.
+    # A new Apache Kafka coordinator may show old state, or not respond, until its next write. This
+    # request makes both coordinators write.
     offsets = {TopicPartition(ASIDE, 0): 0}
     ask_admin(cluster.bootstrap, lambda admin: admin.alter_share_group_offsets(ASIDE, offsets))
 
@@ -110,7 +110,7 @@ def test_a_queue_is_worked_off_and_deleted(
 
 
 async def take(worker: Worker, count: int) -> dict[int, int]:
-    """The delivery counts of so many offsets, which must be all that are available."""
+    """Acquire all available records, at least `count`, and return each offset's delivery count."""
     counts: dict[int, int] = {}
 
     async def fetch() -> int:
@@ -140,7 +140,7 @@ def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
             assert await take(worker, 4) == {2: 2, 3: 2, 12: 2, 13: 2}
             assert not await worker.acknowledge((2, 3, RELEASE), (12, 12, ACCEPT))
             assert not await worker.acknowledge((13, 13, RELEASE), (14, 17, ACCEPT))
-            # None stays held: whether its lock ended before the move would decide its count.
+            # No record stays acquired, or its count would depend on when its lock expires.
             assert not await worker.acknowledge((18, 19, RELEASE))
 
             await asyncio.to_thread(place, cluster, {STATES: OTHER[states], name: OTHER[leader]})
@@ -158,8 +158,9 @@ def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
 
 
 def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -> None:
-    """Move the coordinator of a stable group. Each kind has its own hash of topics, so it begins
-    a new epoch, which all members must reach with what they had.
+    """Move the coordinator of a stable group, and check that the members keep their assignments.
+
+    The two implementations hash topic metadata differently, so the move starts a new group epoch.
     """
 
     def in_epoch(epoch: int) -> object:
@@ -178,7 +179,7 @@ def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -
 
 
 def delete_across(cluster: RunningCluster, name: str, kind: str) -> None:
-    """`kind` reads that all have left, and deletes the group; the other kind reads that."""
+    """Delete an empty group on the software `kind`, and check that the other one sees that."""
 
     def states() -> list[str]:
         listed = ask_admin(cluster.bootstrap, lambda admin: admin.list_groups())
@@ -204,7 +205,7 @@ def test_the_other_kind_takes_over_a_share_group(
     with QueueWorker("java", cluster.bootstrap, name, name) as worker:
         jobs = work(cluster, worker, name, range(20))
         take_over(cluster, OTHER[first], describe)
-        # It knows which partitions have a state, and has not initialized them again.
+        # The new coordinator knows which partitions have state, and has not reinitialized them.
         assert queue_workers.backlog(cluster.bootstrap, name) == 0
         jobs += work(cluster, worker, name, range(20, 40))
         worker.finish()

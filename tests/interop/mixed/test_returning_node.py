@@ -1,4 +1,4 @@
-"""A node that returns to a quorum of Apache Kafka recognises its history there (ADR 39)."""
+"""A node that rejoins an Apache Kafka quorum recognizes its own metadata history (ADR 39)."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
 
 
 def test_the_leaders_oldest_snapshot_is_of_a_later_epoch(tmp_path: Path) -> None:
-    """Apache Kafka then offers a snapshot, although its log is whole."""
+    """In this case Apache Kafka offers a snapshot, although its log is complete."""
     cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
     leader, returning = cluster.nodes
     quorum = {"controller.quorum.voters": leader.as_voter}

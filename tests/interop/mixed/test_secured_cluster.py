@@ -1,4 +1,4 @@
-"""Apache Kafka and minikafka in one cluster with SASL_SSL on every listener and an authorizer."""
+"""Tests a mixed cluster with SASL_SSL on every listener and with an authorizer."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -62,7 +62,9 @@ SETTINGS = {
 
 
 def secured_cluster(directory: Path, kinds: list[Software], root: Identity) -> RunningCluster:
-    """The first node is a broker and the controller, the second a broker."""
+    """Return a cluster whose first node is a broker and the controller, and whose second is a
+    broker.
+    """
     cluster = RunningCluster(directory, software=kinds, first_id=1)
     deciding = cluster.nodes[0]
     (directory / "root.pem").write_text(root.pem)
@@ -112,7 +114,7 @@ class User:
         await eventually(send, accept, timeout_s=TIMEOUT_S, interval_s=0.2, tolerate=ChannelError)
 
     async def create(self, node: Node, topic: str) -> int:
-        """Partition 0 is led by node 1, partition 1 by node 2, and each follows the other."""
+        """Create a topic whose partition 0 is led by node 1 and partition 1 by node 2."""
         replicas = [
             CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
             for index, brokers in enumerate(([1, 2], [2, 1]))

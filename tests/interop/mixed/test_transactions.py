@@ -1,8 +1,8 @@
-"""Transactions whose coordinator is Apache Kafka and whose leaders are ours, and the reverse.
+"""Tests transactions whose coordinator and partition leaders run different software.
 
-Each transaction writes to a partition on every node and commits an offset on a node of the other
-kind, so verification and markers pass both ways. confluent-kafka speaks version 1 of the
-transaction protocol, Java version 2.
+Each transaction writes to a partition on every node and commits an offset on a node with the other
+software, so verification requests and markers travel in both directions. confluent-kafka uses
+version 1 of the transaction protocol, and the Java client uses version 2.
 """
 
 from collections.abc import Iterator
@@ -23,7 +23,7 @@ from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 INTERNAL = ("__transaction_state", "__consumer_offsets")
 KINDS = (Software.APACHE, target(), target())
 REPLICAS = ([0, 1, 2], [1, 0, 2], [2, 0, 1])
-"""Of every topic: node N leads partition N, and a node of the other kind follows it as leader."""
+"""In every topic, node N leads partition N, and its successor runs the other software."""
 
 both_ways = pytest.mark.parametrize(
     ("coordinator", "other"), [(0, 1), (1, 0)], ids=["kafka", "ours"]
@@ -44,7 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def topic(cluster: RunningCluster) -> str:
-    """A new topic, in a cluster that is whole again."""
+    """A new topic, created after all nodes are running and lead their partitions again."""
     cluster.start()
     for name in INTERNAL:
         cluster.wait_in_sync(name)
@@ -56,7 +56,7 @@ def topic(cluster: RunningCluster) -> str:
 
 
 def key_of(cluster: RunningCluster, node: Node, prefix: str) -> str:
-    """A name that this node coordinates, as a transactional id and as a group."""
+    """Return a name that this node coordinates, both as a transactional id and as a group id."""
     keys = (f"{prefix}-{number}" for number in count())
     return next(key for key in keys if cluster.coordinator(key, of_transaction=True) is node)
 
@@ -86,7 +86,7 @@ def test_a_leader_refuses_what_the_coordinator_does_not_know(
             (producer, 10, ErrorCode.INVALID_TXN_STATE),
             (producer, 11, ErrorCode.TRANSACTION_ABORTABLE),
             (zombie, 12, ErrorCode.INVALID_PRODUCER_EPOCH),
-            (producer, 12, ErrorCode.NONE),  # The leader has the partition added.
+            (producer, 12, ErrorCode.NONE),  # The leader adds the partition itself.
         ):
             batch = batch_of(
                 b"not added",

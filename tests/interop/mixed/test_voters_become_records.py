@@ -1,4 +1,4 @@
-"""kraft.version 1 and other voters in clusters of both kinds, by Apache Kafka's own tools."""
+"""Kafka's tools upgrade a mixed cluster to kraft.version 1 and change its voters."""
 
 from base64 import urlsafe_b64encode
 from pathlib import Path
@@ -22,7 +22,7 @@ KINDS = {
 def test_configured_voters_become_records_and_change(kinds: list[Software], tmp_path: Path) -> None:
     with RunningCluster(tmp_path, software=kinds, first_id=1) as cluster:
         upgrade = ("upgrade", "--feature", "kraft.version=1")
-        # Kafka's voters tell the leader of themselves two seconds after they have come.
+        # Apache Kafka's voters report to the leader two seconds after they start.
         cluster.until("records", lambda: run(cluster, "kafka-features", *upgrade))
         cluster.until("the directory ids", lambda: set(directories(cluster)) == {1, 2, 3})
         leader = cluster.controller()
@@ -41,7 +41,7 @@ def test_configured_voters_become_records_and_change(kinds: list[Software], tmp_
         add = ("--command-config", str(gone.properties_file), "add-controller")
 
         def votes_again() -> bool:
-            # The tool may give up on an addition that comes to be all the same.
+            # The addition may succeed even though the tool times out.
             done = run(cluster, "kafka-metadata-quorum", *add)
             return done or gone.node_id in directories(cluster)
 
@@ -50,13 +50,13 @@ def test_configured_voters_become_records_and_change(kinds: list[Software], tmp_
 
 
 def run(cluster: RunningCluster, tool: str, *arguments: str) -> bool:
-    """Whether the tool did what it was told."""
+    """Run a tool and return whether it succeeded."""
     asked: Node = cluster.living()[0]
     return apache.run_tool(tool, "--bootstrap-server", asked.bootstrap, *arguments).returncode == 0
 
 
 def directories(cluster: RunningCluster) -> dict[int, str]:
-    """The voters that have a directory, by node id."""
+    """Return the directory id of each voter that has one, keyed by node id."""
     quorum = cluster.until("the quorum", cluster.quorum)
     return {
         voter.replica_id: urlsafe_b64encode(voter.replica_directory_id.bytes).decode().rstrip("=")

@@ -1,4 +1,4 @@
-"""Nodes killed, stopped and cut off under load, and every record counted afterwards.
+"""Kills, pauses and isolates nodes under load, and then checks that every record survived.
 
-`python -m long_runs.cluster_kills` is the command; a short version runs with the other tests.
+Run it with `python -m long_runs.cluster_kills`. `make test` includes a short version.
 """

@@ -1,10 +1,11 @@
-"""Kills, stops and cuts off the nodes of a cluster under load, and counts every record.
+"""Kills, pauses or isolates the nodes of a cluster under load, and then verifies every record.
 
     PYTHONPATH=tests python -m long_runs.cluster_kills --faults kills --cycles 50 --records 1000000
 
-`kills`: kill -9 of leader, controller, follower and all at once in turn; `pauses`: SIGSTOP of 15 s;
-`cuts`: one-way and two-way partitions between network namespaces (root and iproute2). Exit code 1
-when a record is lost, doubled, out of order, or was never acknowledged.
+`kills` sends SIGKILL to a leader, the controller, a follower and all nodes in turn. `pauses`
+suspends a node with SIGSTOP for 15 s. `cuts` creates one-way and two-way network partitions, which
+needs root and iproute2. The exit status is 1 if a record is lost, duplicated or out of order, or
+was stored without being acknowledged.
 """
 
 import argparse

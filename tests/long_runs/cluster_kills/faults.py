@@ -1,4 +1,4 @@
-"""What is done to a cluster under load: each fault picks its victim, strikes, and is undone."""
+"""The faults for a cluster under load. Each one picks a node, disrupts it and then restores it."""
 
 import time
 from collections.abc import Callable, Sequence
@@ -10,13 +10,13 @@ from harness.namespaces import Network
 from harness.waiting import wait_until
 
 PAUSE_S = 15.0
-CUT_S = 12.0  # Longer than the session, so that the majority goes on without the victim.
-# What was acknowledged before the fault has been told by then.
+CUT_S = 12.0  # This exceeds the broker session timeout, so the majority fences the isolated node.
+# After this time, the writers have reported all acknowledgements from before a fault.
 _ON_THE_WAY_S = 0.3
 
 
 class Scene(NamedTuple):
-    """Where faults happen. `progress` tells how many records are acknowledged by each writer."""
+    """The target of a fault. `progress` returns each writer's number of acknowledged records."""
 
     cluster: RunningCluster
     topic: str
@@ -25,14 +25,14 @@ class Scene(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """`strike` does it and undoes it; it returns only when acknowledgements come again."""
+    """A named fault. `strike` injects and heals it, and returns once writes succeed again."""
 
     name: str
     strike: Callable[[Scene], None]
 
 
 def until_progress(scene: Scene) -> None:
-    """Until every writer has had acknowledgements for something sent from now on."""
+    """Wait until every writer has received new acknowledgements."""
     time.sleep(_ON_THE_WAY_S)
     before = scene.progress()
     wait_until(
@@ -52,7 +52,7 @@ def controller(scene: Scene) -> Node:
 
 
 def follower(scene: Scene) -> Node:
-    """Of the first partition, and no active controller if there is a choice."""
+    """Return a follower of the first partition, if possible not the active controller."""
     others = scene.cluster.others(leader(scene))
     active = controller(scene)
     return next((node for node in others if node is not active), others[0])
@@ -88,7 +88,9 @@ def _pause(victim: Callable[[Scene], Node]) -> Callable[[Scene], None]:
 def _cut(
     victim: Callable[[Scene], Node], *, hears: bool, is_heard: bool, by_clients: bool
 ) -> Callable[[Scene], None]:
-    """Cut a node off its peers; `by_clients`: these still reach it, as from its own data centre."""
+    """Return a fault that isolates a node from its peers. With `by_clients`, clients still reach
+    it.
+    """
 
     def strike(scene: Scene) -> None:
         network = scene.network

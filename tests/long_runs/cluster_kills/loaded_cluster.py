@@ -1,4 +1,6 @@
-"""A cluster whose records are counted: two idempotent writers, then every record is looked for."""
+"""Puts a cluster under the load of two idempotent writers, and verifies their
+records afterwards.
+"""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,7 +15,7 @@ from long_runs.cluster_kills.writer import Writer
 
 
 class Load:
-    """The writers of a running cluster; `scene` is what faults are done to."""
+    """The writers of a running cluster. Faults are applied to `scene`."""
 
     def __init__(self, cluster: RunningCluster, writers: list[Writer]) -> None:
         self._cluster = cluster
@@ -21,13 +23,15 @@ class Load:
         self.scene = Scene(cluster, TOPIC, None, lambda: [each.acked for each in writers])
 
     def goes_on(self) -> None:
-        """Wait until each writer has had something acknowledged, and nobody has failed."""
+        """Wait until each writer has received new acknowledgements, and assert that none has
+        failed.
+        """
         until_progress(self.scene)
         for writer in self._writers:
             writer.assert_well()
 
     def judge(self) -> str:
-        """Stop writing, count the records, then stop all nodes and compare their files."""
+        """Stop the writers and verify the records. Then kill all nodes and compare their logs."""
         acknowledged: dict[Row, int] = {}
         for writer in self._writers:
             acknowledged |= writer.stop()
@@ -48,7 +52,7 @@ class Load:
 
 @contextmanager
 def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
-    """Load on a topic whose partitions are led by one node each."""
+    """Create a topic in which each node leads one partition, and start writing to it."""
     ids = cluster.node_ids
     assignment = [ids[index:] + ids[:index] for index in range(PARTITIONS)]
     cluster.create_topic(TOPIC, assignment=assignment)

@@ -1,4 +1,4 @@
-"""A run: writers, faults one after the other, then every record read and counted."""
+"""One run: starts the writers, injects the faults in order, and then verifies every record."""
 
 import time
 from collections.abc import Callable, Sequence
@@ -21,7 +21,7 @@ _READ_S = 60.0
 
 
 class Struck(NamedTuple):
-    """A fault and what it cost: the longest time without an acknowledgement by writer."""
+    """The cost of one fault. `gaps_ms` is each writer's longest time without an acknowledgement."""
 
     fault: str
     took_s: float
@@ -37,9 +37,9 @@ def run(
     say: Callable[[str], None],
     network: Network | None = None,
 ) -> tuple[Verdict, list[Struck]]:
-    """Strike each fault under the load of two writers, `rate` records a second each.
+    """Inject each fault while two writers produce `rate` records per second each.
 
-    They go on until `records` are acknowledged in all, if the faults are over sooner.
+    After the last fault, the writers continue until `records` records are acknowledged in total.
     """
     cluster.create_topic(TOPIC, PARTITIONS)
     struck = []
@@ -72,7 +72,7 @@ def run(
 
 
 def read_all(bootstrap: str) -> Ledger:
-    """Every record of the topic, partition by partition in their order."""
+    """Read every record of the topic into a ledger."""
     consumer = confluent_kafka.Consumer(
         {
             "bootstrap.servers": bootstrap,
@@ -90,7 +90,7 @@ def read_all(bootstrap: str) -> Ledger:
             [confluent_kafka.TopicPartition(TOPIC, index, start) for index in unfinished]
         )
         while unfinished:
-            first = consumer.poll(_READ_S)  # `consume` would wait until it has all it asks for
+            first = consumer.poll(_READ_S)  # `consume` would wait for a full batch.
             assert first is not None, f"nothing for {_READ_S} s, {unfinished} not read to the end"
             for message in (first, *consumer.consume(10_000, 0)):
                 partition = message.partition()

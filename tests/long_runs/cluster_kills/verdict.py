@@ -1,7 +1,7 @@
-"""Which of the acknowledged records are lost, doubled or out of order: arithmetic, nothing else.
+"""Counts the acknowledged records that are lost, duplicated or out of order.
 
-A writer numbers its records 0, 1, 2 … in each partition and produces them in this order. So what a
-partition holds of a writer must be that row, no more and no less.
+A writer numbers its records 0, 1, 2, ... in each partition and produces them in that order. Each
+partition must therefore contain exactly that sequence for each writer.
 """
 
 from array import array
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import NamedTuple
 
-Row = tuple[str, int]  # Writer and partition.
+Row = tuple[str, int]  # writer and partition
 
 
 class Verdict(NamedTuple):
@@ -32,17 +32,19 @@ class Verdict(NamedTuple):
 
 
 class Ledger:
-    """What has been read so far, row by row."""
+    """The record numbers that were read so far, for each writer and partition."""
 
     def __init__(self) -> None:
         self._read: dict[Row, array[int]] = defaultdict(lambda: array("I"))
 
     def take(self, writer: str, partition: int, number: int) -> None:
-        """The next record of a partition."""
+        """Add the next record that was read from a partition."""
         self._read[writer, partition].append(number)
 
     def judge(self, acknowledged: Mapping[Row, int]) -> Verdict:
-        """Compare with how many records of each row were acknowledged."""
+        """Compare the records that were read with the acknowledged count per writer
+        and partition.
+        """
         lost = doubled = out_of_order = unknown = 0
         examples: list[str] = []
         for row in sorted(acknowledged.keys() | self._read.keys()):

@@ -1,7 +1,8 @@
-"""A partition's log against a list of batches, with a crash at every single file operation.
+"""Compares a partition's log with a model after a crash at every single file operation.
 
     PYTHONPATH=tests python -m long_runs.crashes --scenarios 200
 
-`world` runs a scenario on a simulated disk up to a crash, starts again and compares; `scenarios`
-makes them by seed. A case is one scenario with one crash, by a kill or by loss of power.
+`scenarios` generates sequences of steps from a seed. `world` runs one on a simulated disk until the
+crash, reopens the log and compares it with the model. A case is one scenario with one crash, which
+is either a process kill or a power loss.
 """

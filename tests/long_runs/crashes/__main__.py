@@ -1,4 +1,4 @@
-"""The long run: scenarios by seed, each with a crash at each of its file operations."""
+"""Runs seeded log scenarios, each with a crash at every one of its file operations."""
 
 import argparse
 import asyncio
@@ -10,7 +10,10 @@ from long_runs.crashes.trial import every_crash
 
 
 async def main() -> None:
-    """Run as many scenarios as asked for; the first broken promise ends it with its seed."""
+    """Run the requested number of scenarios.
+
+    The first violation ends the run and names its seed.
+    """
     parser = argparse.ArgumentParser(prog="python -m long_runs.crashes", description=__doc__)
     parser.add_argument("--scenarios", type=int, default=100)
     parser.add_argument("--seed", type=int, default=1)

@@ -1,4 +1,4 @@
-"""Scenarios: lists of steps, each a tuple of its name and numbers."""
+"""Generates scenarios. A scenario is a list of steps, each with a name and two numbers."""
 
 from random import Random
 
@@ -23,7 +23,7 @@ _WEIGHTS = (30, 6, 5, 12, 6, 5, 1, 2, 4, 6, 4, 2, 4)
 
 
 def scenario(seed: int, length: int = 25) -> list[Step]:
-    """Steps by seed. The two numbers are read by each step as it likes: sizes, shares, ids."""
+    """Return random steps for a seed. Each step interprets its numbers as sizes, offsets or ids."""
     random = Random(f"scenario/{seed}")
     names = random.choices(STEPS, _WEIGHTS, k=length)
     steps = [(name, int(random.random() * 1000), int(random.random() * 1000)) for name in names]

@@ -1,4 +1,4 @@
-"""All cases of one scenario."""
+"""Runs one scenario once for each point at which it can crash."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -14,7 +14,10 @@ MOMENTS: Final[tuple[CrashTiming, ...]] = ("before", "within", "after")
 async def every_crash(
     seed: int, steps: Sequence[Step], *, every_append: bool, stride: int = 1
 ) -> tuple[int, int]:
-    """Crash at every `stride`-th operation, by a kill and by loss of power; (cases, checks)."""
+    """Crash at every `stride`-th file operation, once by a kill and once by a power loss.
+
+    Return the number of cases and the number of durability checks.
+    """
     cases = checks = 0
     operation = 1
     while True:

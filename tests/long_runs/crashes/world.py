@@ -1,4 +1,4 @@
-"""One log directory on a simulated disk, what was promised of it, and what a crash has left."""
+"""Runs a log on a simulated disk next to a model, and checks what survives a crash."""
 
 import errno
 import uuid
@@ -22,17 +22,17 @@ FOR_EVER_MS = 10**15
 
 
 class Broken(AssertionError):
-    """The log has broken a promise; the text says which."""
+    """The log has violated a guarantee. The message names the guarantee."""
 
 
 def require(holds: bool, promise: str) -> None:
-    """Plain assert, but never optimised away."""
+    """Raise Broken unless `holds` is true. Unlike `assert`, this also works under `python -O`."""
     if not holds:
         raise Broken(promise)
 
 
 class Stored:
-    """One batch of the model."""
+    """A batch in the model."""
 
     __slots__ = ("data", "header")
 
@@ -42,19 +42,21 @@ class Stored:
 
 
 class World:
-    """`versions` are the logs that a loss of power may bring back: the last one is what is.
+    """A log directory and the model of what it must contain.
 
-    Cuts add a version, a flush leaves one. Below `promised` no record may ever be missing: that is
-    what a flush or a clean stop has covered. Below `deleted` none may come back. With
-    `every_append` each append is flushed before it counts as done (`flush.messages=1`), else the
-    page cache has to do.
+    `versions` lists the logs that a power loss may bring back, and its last item is the current
+    log. A truncation adds a version, and a flush removes all but the last.
+
+    Records below `promised` were flushed and must never be missing. Records below `deleted` must
+    never reappear. With `every_append`, each append is flushed, as with `flush.messages=1`.
     """
 
     def __init__(self, seed: int, *, every_append: bool) -> None:
         self.disk = SimDisk(seed)
         self.every_append = every_append
         self.versions: list[list[Stored]] = [[]]
-        # By base offset: what lay below the log start when the log was opened.
+        # These batches were below the log start offset when the log was opened, keyed by base
+        # offset.
         self.below_start: dict[int, Stored] = {}
         self.promised = 0
         self.start = 0
@@ -73,10 +75,10 @@ class World:
         mount.fsync_dir_now("/")
         self.open(mount)
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle
 
     def open(self, mount: Mount) -> None:
-        """Start a process on the disk."""
+        """Open the log directory, as a new process would."""
         self.directory = LogDirectory.open(mount, ROOT, node_id=1)
         found = {one.topic: one for one in self.directory.scan(NOW_MS)}
         common = {
@@ -95,19 +97,19 @@ class World:
         self.mount = mount
 
     async def run(self, steps: Sequence[Step]) -> None:
-        """Do all steps; ProcessGone when a crash has been set and is reached."""
+        """Run all steps. Raises ProcessGone when a scheduled crash is reached."""
         for name, first, second in steps:
             await getattr(self, f"_{name}")(first, second)
 
     def fresh(self) -> Mount:
-        """The disk for the next process."""
+        """Mount the disk for the next process."""
         return self.disk.mount()
 
-    # -- steps ------------------------------------------------------------------------------------
+    # -- steps
 
     @property
     def batches(self) -> list[Stored]:
-        """What the log must hold now."""
+        """The batches that the log must contain now."""
         return self.versions[-1]
 
     async def _append(self, first: int, second: int) -> None:
@@ -131,13 +133,13 @@ class World:
         stored = bytearray(made)
         stored[0:8] = end.to_bytes(8, "big")
         stored[12:16] = self.epoch.to_bytes(4, "big")
-        self.batches.append(Stored(bytes(stored)))  # it may be there before `append` returns
+        self.batches.append(Stored(bytes(stored)))  # A crash inside `append` may keep it.
         require(self.log.append(made, read_header(made), self.epoch, NOW_MS) == end, "the next")
         if self.every_append:
             await self._flush(0, 0)
 
     async def _full(self, first: int, second: int) -> None:
-        """The disk has no room for an append, which leaves everything as it was."""
+        """Append to a full disk, and check that the failed append changes nothing."""
         active = f"{PATH}/{self.log.segments.base_offsets[-1]:020d}.log"
         before = self.log.log_end_offset
         self.disk.fail("append", active, error=errno.ENOSPC)
@@ -153,7 +155,7 @@ class World:
         self._read_back()
 
     def _read_back(self) -> None:
-        """Each batch is found by its offset."""
+        """Check that each batch can be read at its offset."""
         log = self.log
         for one in self.batches:
             offset = one.header.base_offset
@@ -196,7 +198,8 @@ class World:
 
     async def _restart_at(self, first: int, second: int) -> None:
         offset = max(0, self.log.log_end_offset - 20 + first % 40)
-        # The start is lowered before the files go, so a crash between shows what they still hold.
+        # The log start is lowered before the files are deleted, so a crash in between exposes their
+        # batches.
         held = self.below_start | {one.header.base_offset: one for one in self.batches}
         self.below_start = {}
         self.versions += [[held[base] for base in sorted(held)], []]
@@ -220,7 +223,7 @@ class World:
 
     async def _retain(self, first: int, second: int) -> None:
         log = self.log
-        # What goes was allowed to go, whether its files are gone by then or not.
+        # Retention may delete these segments, whether or not their files are gone at the crash.
         self.start = max(self.start, log.segments.base_offsets[-1])
         log.delete_old_segments(NOW_MS, log.log_end_offset)
         self.start = log.log_start_offset
@@ -237,10 +240,10 @@ class World:
         require(self.directory.was_clean, "a clean stop leaves the marker")
         self.check(clean=True)
 
-    # -- promises ---------------------------------------------------------------------------------
+    # -- checks
 
     def _promise(self) -> None:
-        """All there is was promised now: it must be what every loss of power leaves."""
+        """Mark the whole log as durable, and check that any power loss would preserve it."""
         self.checks += 1
         self.versions = [self.batches]
         self.promised = self.log.log_end_offset
@@ -253,7 +256,7 @@ class World:
         require(surely.endswith(wanted), "a loss of power now would take what was flushed")
 
     def check(self, *, clean: bool = False) -> None:
-        """After an opening: the log is one of the versions, and nothing promised is missing."""
+        """Check a reopened log: it must be one of `versions` and contain all flushed records."""
         log = self.log
         found = stored(log)
         for one in found:
@@ -277,7 +280,7 @@ class World:
         self.below_start |= {
             one.header.base_offset: one for one in legal[-1] if one.header.next_offset <= start
         }
-        # What has been found is the truth from here on.
+        # From here on, the recovered log is the model.
         self.versions = [[Stored(one) for one in found]]
         self.start = start
         self.promised = min(self.promised, end)
@@ -285,7 +288,7 @@ class World:
 
 
 def stored(log: PartitionLog) -> list[bytes]:
-    """All batches that a reader gets."""
+    """Return all batches that a consumer can read from the log."""
     found: list[bytes] = []
     offset = log.log_start_offset
     while True:
@@ -300,7 +303,7 @@ def stored(log: PartitionLog) -> list[bytes]:
 
 
 def is_run(found: list[bytes], version: list[Stored], start: int, end: int) -> bool:
-    """Whether `found` are the batches of `version` from the one that holds `start` up to `end`."""
+    """Return whether `found` equals the batches of `version` between `start` and `end`."""
     wanted = [
         one.data
         for one in version
@@ -310,7 +313,7 @@ def is_run(found: list[bytes], version: list[Stored], start: int, end: int) -> b
 
 
 def check_derived(log: PartitionLog, found: list[bytes]) -> None:
-    """Indexes, epochs, times and producers say what the batches say."""
+    """Check that indexes, leader epochs, timestamps and producer state agree with the batches."""
     last: dict[int, tuple[int, int]] = {}
     for one in found:
         header = read_header(one)
@@ -338,7 +341,7 @@ def check_derived(log: PartitionLog, found: list[bytes]) -> None:
 
 
 def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:
-    """The aborted transactions by a plain reading of all batches."""
+    """Compute the aborted transactions by scanning all batches."""
     begun: dict[int, int] = {}
     ended = []
     for one in found:
@@ -356,7 +359,8 @@ def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:
 
 
 def _is_abort(one: bytes) -> bool:
-    # Its one record: length, attributes, two deltas, key length; then the key: version, type.
+    # The marker's record has a length, attributes, two deltas and a key length. The key follows,
+    # with a version and then the type.
     return one[61 + 7 : 61 + 9] == b"\0\0"
 
 
@@ -369,10 +373,10 @@ async def crash_and_recover(
     moment: CrashTiming,
     every_append: bool,
 ) -> int | None:
-    """One case: the steps up to a crash, the next process, and again a clean stop.
+    """Run the steps until the crash, recover, check the log, and shut down cleanly.
 
-    Returns how often promises were checked, None if the scenario has fewer operations. The next
-    process crashes, too, in its first operations, when the seed says so.
+    Return the number of durability checks, or None if the scenario ends before `operation`. For
+    some seeds, the recovering process crashes too.
     """
     world = World(seed, every_append=every_append)
     world.disk.crash_at(operation, power=power, moment=moment)
@@ -399,6 +403,6 @@ async def crash_and_recover(
 
 
 def keep_all_written(world: World) -> None:
-    """A kill takes nothing that was written: the page cache survives."""
+    """Require all written batches to survive, because a kill does not clear the page cache."""
     if len(world.versions) == 1 and world.batches:
         world.promised = max(world.promised, world.batches[-1].header.base_offset)

@@ -1,7 +1,7 @@
-"""Random bits of a log directory flip: what is served stays right, or somebody is told.
+"""Flips random bits in a log directory, and checks that damage is never served unnoticed.
 
     PYTHONPATH=tests python -m long_runs.flips --flips 100000
 
-`directories` makes log directories and knows what they hold; `trial` flips one bit, opens, and asks
-for everything. Kinds of files: log, index, timeindex, txnindex, snapshot, and the checkpoints.
+`directories` builds log directories with known contents. `trial` flips one bit, opens the directory
+and reads everything. Bits are flipped in segments, indexes, producer snapshots and checkpoints.
 """

@@ -1,4 +1,4 @@
-"""The long run: so many flipped bits over directories made by seed."""
+"""Flips single bits in generated log directories, and reports how the log handles each one."""
 
 import argparse
 import asyncio
@@ -9,7 +9,7 @@ from long_runs.flips.run import run, table
 
 
 async def main() -> int:
-    """Flip, print the outcomes by kind of file; 1 if anything bad was served as good."""
+    """Print the outcomes per kind of file. Return 1 if damaged data was served as valid."""
     parser = argparse.ArgumentParser(prog="python -m long_runs.flips", description=__doc__)
     parser.add_argument("--flips", type=int, default=10_000)
     parser.add_argument("--seed", type=int, default=1)

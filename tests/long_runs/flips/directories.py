@@ -1,4 +1,4 @@
-"""Log directories in memory: their files, and what they answer while nothing is damaged."""
+"""Builds log directories in memory, and records what they return while they are undamaged."""
 
 from random import Random
 from typing import Any
@@ -14,7 +14,9 @@ SETTINGS = {"segment_bytes": 1500, "index_interval_bytes": 200}
 
 
 class Template:
-    """The files of a directory by path; `batches` by base offset; what was asked, and answered."""
+    """An undamaged directory: its `files` by path, `batches` by base offset and
+    expected `answers`.
+    """
 
     __slots__ = ("answers", "batches", "clean", "files", "names")
 
@@ -28,18 +30,21 @@ class Template:
 
 
 def is_target(path: str) -> bool:
-    """Whether bits of this file flip: not those that say whose directory this is."""
+    """Return whether bits are flipped in this file.
+
+    Files that identify the directory are exempt.
+    """
     return not path.endswith(("meta.properties", "partition.metadata", ".lock"))
 
 
 def kind(path: str) -> str:
-    """log, index, timeindex, txnindex, snapshot or the name of a checkpoint."""
+    """Return the kind of a file: its extension in a partition, or else the checkpoint's name."""
     name = path.rpartition("/")[2]
     return name[21:] if name[:20].isdigit() else name
 
 
 async def template(seed: int, *, clean: bool) -> Template:
-    """A log of some segments, epochs and transactions, stopped cleanly or killed."""
+    """Build a log with several segments, epochs and transactions, closed cleanly or not."""
     world = World(seed, every_append=False)
     world.settings = settings(**SETTINGS)
     world.log.settings = world.settings
@@ -63,7 +68,7 @@ async def template(seed: int, *, clean: bool) -> Template:
 
 
 def opened(files: dict[str, bytes]) -> tuple[LogDirectory, PartitionLog]:
-    """Open a directory of these files, on a disk of its own."""
+    """Write these files to a new simulated disk, and open the log directory."""
     mount = SimDisk().mount()
     mount.mkdir(f"{ROOT}/t-0", parents=True)
     for path, data in files.items():
@@ -77,7 +82,7 @@ def opened(files: dict[str, bytes]) -> tuple[LogDirectory, PartitionLog]:
 
 
 def answers(log: PartitionLog) -> dict[str, Any]:
-    """What a log tells beside its batches."""
+    """Return the state that a log reports apart from its batches, such as offsets and epochs."""
     end = log.log_end_offset
     producers = {
         key: (entry.epoch, entry.last_sequence, entry.last_offset, entry.transaction_first_offset)

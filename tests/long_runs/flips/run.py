@@ -1,4 +1,4 @@
-"""Many trials, counted."""
+"""Runs many bit flips and counts their outcomes."""
 
 import logging
 from collections import Counter
@@ -13,9 +13,9 @@ Counts = Counter[tuple[str, str]]
 
 
 async def run(seed: int, flips: int, *, bad_max: int | None = None) -> tuple[Counts, list[str]]:
-    """(how often, by kind of file and outcome; what was served as good).
+    """Flip bits, and return the counts per kind of file and outcome, and the undetected flips.
 
-    It ends early once so many were served as good.
+    The run ends early after `bad_max` undetected flips.
     """
     logger = logging.getLogger("minikafka.log")
     told = Told()
@@ -44,7 +44,7 @@ async def run(seed: int, flips: int, *, bad_max: int | None = None) -> tuple[Cou
 
 
 def table(counts: Counts) -> str:
-    """The counts as text, a kind of file a line."""
+    """Format the counts as a table with one row per kind of file."""
     outcomes = (HARMLESS, REPORTED, REFUSED, CRC, BAD)
     lines = [f"{'':34}" + "".join(f"{name:>26}" for name in outcomes)]
     lines += [

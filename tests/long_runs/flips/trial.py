@@ -1,4 +1,4 @@
-"""One flipped bit: open the directory, ask for everything, compare."""
+"""Flips one bit, opens the directory, and compares everything that it returns with the original."""
 
 import logging
 from random import Random
@@ -20,7 +20,7 @@ _IN_LOG = ("start", "end", "producers")
 
 
 class Told(logging.Handler):
-    """Counts what the log room reports."""
+    """Collects the warnings and errors that the log package writes."""
 
     def __init__(self) -> None:
         super().__init__(logging.WARNING)
@@ -31,7 +31,10 @@ class Told(logging.Handler):
 
 
 def flip(template: Template, random: Random) -> tuple[str, int, int]:
-    """A bit of some file: (path, position, mask); each kind of file is as likely as another."""
+    """Choose a bit, and return its path, position and mask.
+
+    All kinds of file are equally likely.
+    """
     kinds: dict[str, list[str]] = {}
     for path in template.names:
         kinds.setdefault(kind(path), []).append(path)
@@ -41,7 +44,7 @@ def flip(template: Template, random: Random) -> tuple[str, int, int]:
 
 
 def outcome(template: Template, path: str, position: int, mask: int, told: Told) -> str:
-    """What becomes of one flipped bit."""
+    """Flip one bit, and classify how the log handles it."""
     told.lines.clear()
     damaged = bytearray(template.files[path])
     damaged[position] ^= mask
@@ -49,7 +52,8 @@ def outcome(template: Template, path: str, position: int, mask: int, told: Told)
         _, log = opened({**template.files, path: bytes(damaged)})
         served = _served(template, log)
         if served == BAD:
-            # Of a batch whose epoch fits its neighbours as well we know only by the checkpoint.
+            # The CRC does not cover the leader epoch, so only the checkpoint can reveal a plausible
+            # wrong one.
             is_epoch = kind(path) == "log" and _in_epoch(template.files[path], position)
             return REPORTED if is_epoch and told.lines else BAD
         found = answers(log)
@@ -61,7 +65,7 @@ def outcome(template: Template, path: str, position: int, mask: int, told: Told)
         return REPORTED
     if served == CRC:
         return CRC
-    # Where an epoch ended that lies before the log start, nobody may ask any more.
+    # The end offsets of epochs before the log start offset no longer matter.
     found["epochs"] = [
         then if then[1] <= template.answers["start"] else now
         for then, now in zip(template.answers["epochs"], found["epochs"], strict=True)
@@ -70,10 +74,10 @@ def outcome(template: Template, path: str, position: int, mask: int, told: Told)
     if not different:
         return served
     if kind(path) == "log":
-        # The damaged batch is found by its CRC when it is read; where it is sought is a hint.
+        # A wrong lookup is acceptable if the CRC exposes the damaged batch when it is read.
         return CRC if served != HARMLESS else BAD
     if path.endswith("log-start-offset-checkpoint") and different <= _of_start(template, log):
-        return HARMLESS  # more or less of what is deleted is shown
+        return HARMLESS  # Only the boundary of the deleted records has moved.
     return BAD
 
 
@@ -82,7 +86,7 @@ def _of_start(template: Template, log: PartitionLog) -> set[str]:
 
 
 def _served(template: Template, log: PartitionLog) -> str:
-    """What readers get who check the CRC, as clients do."""
+    """Read every batch and verify its CRC as a client does, and return the worst outcome."""
     result = HARMLESS
     for offset, batch_bytes in template.batches.items():
         if not log.log_start_offset < read_header(batch_bytes).next_offset <= log.log_end_offset:
@@ -110,7 +114,7 @@ def _served(template: Template, log: PartitionLog) -> str:
 
 
 def _in_epoch(data: bytes, position: int) -> bool:
-    """Whether a byte of a log file belongs to a batch's leader epoch."""
+    """Return whether a position in a segment lies in the leader epoch field of a batch."""
     at = 0
     while at + read_header(data, at).size_bytes <= position:
         at += read_header(data, at).size_bytes

@@ -1,1 +1,3 @@
-"""A real Prometheus scrapes three nodes under load, with the files that are shipped."""
+"""Checks the shipped monitoring files with a real Prometheus that scrapes three nodes
+under load.
+"""

@@ -1,4 +1,4 @@
-"""python -m long_runs.metrics: needs `prometheus` and `promtool`; about two minutes."""
+"""Runs the Prometheus test. It needs `prometheus` and `promtool`, and takes about two minutes."""
 
 import shutil
 import subprocess
@@ -12,7 +12,7 @@ from harness.cluster import RunningCluster
 from long_runs.metrics import story
 from long_runs.metrics.prometheus import scraping
 
-# The brokers ask each other for end offsets as a user who has to log in.
+# The brokers must authenticate when they ask each other for end offsets.
 _LOGIN = (
     "org.apache.kafka.common.security.plain.PlainLoginModule required "
     'username="broker" password="secret" user_broker="secret";'

@@ -1,4 +1,4 @@
-"""A Prometheus process on loopback with the files of `minikafka monitoring`, and its queries."""
+"""Runs Prometheus with the files that `minikafka monitoring` writes, and queries it."""
 
 import json
 import subprocess
@@ -15,14 +15,14 @@ from harness.waiting import wait_until
 
 
 class Prometheus:
-    """Asks the one at `address`; `directory` has its files."""
+    """A client for the Prometheus at `address`, whose files are in `directory`."""
 
     def __init__(self, address: str, directory: Path) -> None:
         self.address = address
         self.directory = directory
 
     def query(self, expression: str) -> list[dict[str, Any]]:
-        """The series of an instant query."""
+        """Run an instant query and return its series."""
         status, text = get(self.address, f"/api/v1/query?{urlencode({'query': expression})}")
         assert status == 200, f"{expression}: {text}"
         return list(json.loads(text)["data"]["result"])
@@ -31,7 +31,7 @@ class Prometheus:
         return [float(each["value"][1]) for each in self.query(expression)]
 
     def expect(self, expression: str, *values: float, timeout_s: float = 60) -> None:
-        """Wait until the query gives exactly these values."""
+        """Wait until the query returns exactly these values."""
         wait_until(
             lambda: sorted(self.values(expression)),
             lambda found: found == sorted(values),
@@ -43,7 +43,7 @@ class Prometheus:
 
 @contextmanager
 def scraping(directory: Path, targets: Iterable[str]) -> Iterator[Prometheus]:
-    """All is as shipped, but that it scrapes and evaluates every two seconds."""
+    """Start Prometheus with the shipped configuration, but with intervals of two seconds."""
     command = [sys.executable, "-m", "minikafka", "monitoring", str(directory), *targets]
     subprocess.run(command, check=True)
     config, address = directory / "prometheus.yml", f"127.0.0.1:{free_port()}"

@@ -1,4 +1,4 @@
-"""What happens to the cluster, and what Prometheus must say of it at each step."""
+"""The steps of the Prometheus test, and the values that Prometheus must report after each."""
 
 import json
 import sys
@@ -24,7 +24,9 @@ _FIRING = 'ALERTS{alertstate="firing"}'
 
 @contextmanager
 def under_load(cluster: RunningCluster) -> Iterator[None]:
-    """Some hundred records a second go to `load`, which the group `live` reads."""
+    """Produce a few hundred records per second to the topic `load`, which the group
+    `live` reads.
+    """
     cluster.create_topic("load", PARTITIONS)
     over = Event()
 
@@ -50,7 +52,7 @@ def under_load(cluster: RunningCluster) -> Iterator[None]:
 
 
 def counts_are_exact(cluster: RunningCluster, prometheus: Prometheus) -> None:
-    """Bytes are compared with the segment files."""
+    """Check the record, byte and lag metrics. Bytes are compared with the segment files."""
     cluster.create_topic("orders", PARTITIONS)
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     for number in range(RECORDS):

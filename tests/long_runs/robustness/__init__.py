@@ -1,1 +1,1 @@
-"""Bad input by the hundred thousand: see `python -m long_runs.robustness --help`."""
+"""Fuzzes a broker with invalid requests. See `python -m long_runs.robustness --help`."""

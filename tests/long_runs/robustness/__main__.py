@@ -1,10 +1,10 @@
-"""Sends bad requests to a broker of its own and says what became of them.
+"""Starts a broker, sends it random and malformed requests, and reports how it handled them.
 
     PYTHONPATH=tests python -m long_runs.robustness --frames 100000 --seed 1
 
-Exit code 1 with a reason when the broker crashed, answered nonsense, closed a well-formed request,
-served anything before a login, leaked memory or descriptors, or logged more than one line for a bad
-request.
+The exit status is 1 if the broker crashed, sent an invalid response, closed the connection after a
+well-formed request, served an unauthenticated client, leaked memory or descriptors, or logged more
+than one line per bad request.
 """
 
 import argparse
@@ -19,7 +19,7 @@ from long_runs.robustness.logins import LoginStorm, broker_with_sasl
 from long_runs.robustness.trial import Trial
 
 LOGIN_SHARE = 4
-"""For so many requests to a plain listener, one is sent to a listener with SASL."""
+"""The number of requests to the plaintext listener for each request to the SASL listener."""
 
 
 def say(text: str) -> None:
@@ -28,7 +28,7 @@ def say(text: str) -> None:
 
 
 def run(trial: Trial, frames: int) -> list[str]:
-    """The faults."""
+    """Run a trial, print its progress, and return the faults that it found."""
     started = time.perf_counter()
     for done in trial.steps(frames):
         say(f"{done:>9} requests {time.perf_counter() - started:6.1f} s  {trial.usage()}")

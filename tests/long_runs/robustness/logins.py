@@ -1,7 +1,8 @@
-"""A storm of bad frames before and during logins, none of which has valid credentials.
+"""Sends malformed frames before and during SASL authentication, never with valid credentials.
 
-Each goes on a connection of its own, behind the sound steps that lead to its place in a login, and
-a Metadata request follows it. The broker may answer the APIs of a login, and must then close.
+Each bad frame gets a new connection, where it replaces one step of an otherwise well-formed
+exchange. A Metadata request follows. The broker may respond to the authentication APIs, but must
+then close the connection.
 """
 
 import struct
@@ -34,7 +35,7 @@ MESSAGES = {
 
 
 def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
-    """Its usual listener stays plain."""
+    """Return a broker with an additional SASL listener. Its usual listener stays plaintext."""
     broker = RunningBroker(directory, software=Software.MINIKAFKA)
     own = {
         "connection.failed.authentication.delay.ms": "0",
@@ -46,7 +47,7 @@ def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
 
 
 class LoginStorm(Storm):
-    """Sends its frames to the listener with SASL."""
+    """A fuzzer that sends its frames to the SASL listener."""
 
     def __init__(self, broker: RunningBroker, seed: int, sasl_port: int) -> None:
         super().__init__(broker, seed)
@@ -55,7 +56,7 @@ class LoginStorm(Storm):
             peer.call(password_change("alice", "alice-secret", SHA_256), 0)
 
     def run(self, count: int) -> None:
-        """Send `count` bad frames. Raises BadAnswerError."""
+        """Send `count` bad frames. Raises BadAnswerError if the broker misbehaves."""
         for _ in range(count):
             payloads = self._login_with_a_fault()
             with Peer(self.broker.host, self._sasl_port) as peer:
@@ -96,9 +97,10 @@ def _authenticate(message: bytes, version: int) -> bytes:
 
 
 def _answers(peer: Peer, payloads: list[bytes]) -> Iterator[bytes]:
-    """All up to the end of the connection."""
+    """Send the payloads, and yield all responses until the broker closes the connection."""
     frames = [struct.pack(">i", len(payload)) + payload for payload in payloads]
-    # Twice: the first may be taken for a token, which OAUTHBEARER does not refuse at once.
+    # The request is sent twice, because OAUTHBEARER may read the first as a token and reject it
+    # only later.
     frames += [framed(MetadataRequest(topics=[]), 1, correlation_id=SENTINEL)] * 2
     try:
         with suppress(ConnectionError):

@@ -1,4 +1,4 @@
-"""Damage done to the bytes of a request: what no client would send, and a broker must survive."""
+"""Corrupts the bytes of requests in ways that a broker must survive."""
 
 import random
 import struct
@@ -25,11 +25,11 @@ CORRELATION_AT = slice(4, 8)
 
 
 class Mutator:
-    """Damages payloads (requests without their size prefix)."""
+    """Corrupts request payloads, which are requests without their size prefix."""
 
     def __init__(self, source: random.Random, others: Sequence[bytes]) -> None:
         self._source = source
-        self._others = others  # to splice from
+        self._others = others  # material for splicing
         self._ways: tuple[Callable[[bytearray], bytearray], ...] = (
             self._flip,
             self._flip,
@@ -46,7 +46,7 @@ class Mutator:
         )
 
     def damaged(self, payload: bytes) -> bytes:
-        """One to three mutations; at least one byte is left."""
+        """Apply one to three random mutations. The result is never empty."""
         data = bytearray(payload)
         for _ in range(self._source.choice((1, 1, 2, 3))):
             data = self._source.choice(self._ways)(data)

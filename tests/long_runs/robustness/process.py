@@ -1,10 +1,10 @@
-"""What a process uses, read from /proc."""
+"""Reads the resource usage of a process from /proc."""
 
 from pathlib import Path
 
 
 def rss_kib(pid: int) -> int:
-    """Resident memory in KiB."""
+    """Return the resident memory of a process in KiB."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmRSS:"):
             return int(line.split()[1])
@@ -12,10 +12,10 @@ def rss_kib(pid: int) -> int:
 
 
 def descriptor_count(pid: int) -> int:
-    """Open files, sockets among them."""
+    """Return the number of open file descriptors, including sockets."""
     return sum(1 for _ in Path(f"/proc/{pid}/fd").iterdir())
 
 
 def available() -> bool:
-    """Whether this system tells."""
+    """Return whether this system has /proc."""
     return Path("/proc/self/status").exists()

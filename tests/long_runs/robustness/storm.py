@@ -1,9 +1,8 @@
-"""A storm of bad requests over pipelined connections, and the judgement of every answer.
+"""Sends random and malformed requests over pipelined connections, and validates every response.
 
-Each request gets a correlation id of its own, so an answer tells which request it belongs to. The
-broker may answer, in the right shape and order, or close the connection. What was sent behind a
-request that closed its connection is sent again on the next one. A well-formed request must be
-answered.
+Each request has a unique correlation id. The broker may either send a well-formed response in the
+right order, or close the connection. It must respond to a well-formed request. Requests that were
+pipelined after one that closed the connection are sent again on a new connection.
 """
 
 import contextlib
@@ -49,12 +48,12 @@ TOPICS = 4
 PARTITIONS_MAX = 200
 BAD_PREFIX_SHARE = 0.04
 SOUND_SHARE = 0.35
-# Kafka closes the connection over an enumeration's value that it does not know.
+# For these APIs, Kafka closes the connection if an enum field has an unknown value.
 MAY_CLOSE = (ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS)
 
 
 class Shot:
-    """One request to be sent: its payload without the size prefix, and whether it is sound."""
+    """A request to send. `data` has no size prefix, and `is_sound` means that it is well-formed."""
 
     __slots__ = ("correlation_id", "data", "is_sound", "tries")
 
@@ -69,13 +68,13 @@ class Shot:
 
     @property
     def api(self) -> tuple[int, int]:
-        """(key, version) as the bytes say it."""
+        """The API key and version in the request's bytes."""
         key, version = struct.unpack_from(">hh", self.data.ljust(4, b"\0"))
         return key, version
 
     @property
     def may_go_unanswered(self) -> bool:
-        """Produce with acks=0."""
+        """Whether this is a Produce request, which gets no response if it has acks=0."""
         return self.api[0] == ApiKey.PRODUCE
 
     @property
@@ -87,11 +86,11 @@ class Shot:
 
 
 class BadAnswerError(AssertionError):
-    """The broker answered what no client could make sense of, or closed where it must answer."""
+    """The broker sent an invalid response, or closed a connection when it had to respond."""
 
 
 class Storm:
-    """Sends shots to one broker and counts what became of them (`outcomes`)."""
+    """Sends generated requests to one broker, and counts the results in `outcomes`."""
 
     def __init__(self, broker: RunningBroker, seed: int) -> None:
         self.broker = broker
@@ -108,10 +107,12 @@ class Storm:
         self._vectors = list(self._vector_payloads())
         self._mutator = Mutator(self.source, self._vectors)
 
-    # --- what to send
+    # --- generating requests
 
     def _vector_payloads(self) -> Iterator[bytes]:
-        """Requests as Kafka's own serialisers wrote them, of all APIs that are served."""
+        """Yield the requests that Kafka's own serializers wrote, for all APIs that the broker
+        serves.
+        """
         with gzip.open(VECTORS, "rt") as lines:
             for line in lines:
                 vector = json.loads(line)
@@ -137,7 +138,7 @@ class Storm:
     # --- sending
 
     def run(self, count: int) -> None:
-        """Send `count` requests and judge what comes back. Raises BadAnswerError."""
+        """Send `count` requests and validate the responses. Raises BadAnswerError."""
         waiting: list[Shot] = []
         while count > 0 or waiting:
             if count > 0 and self.source.random() < BAD_PREFIX_SHARE:
@@ -149,20 +150,20 @@ class Storm:
             waiting = self._volley(waiting)
 
     def renew_topics(self) -> None:
-        """Delete every topic there is and make fresh ones to aim at."""
+        """Delete all topics, and create new ones for the requests to refer to."""
         self.delete_topics()
         self._topics.clear()
         with Peer(self.broker.host, self.broker.port) as peer:
             for number in range(TOPICS):
                 name = f"storm-{number}"
                 configs = {"cleanup.policy": "compact"} if number == 1 else {}
-                # Somebody's Metadata request may have created it.
+                # One of the generated Metadata requests may have created the topic already.
                 with contextlib.suppress(AnswerError):
                     peer.create_topic(name, 3, configs)
                 self._topics.append((name, peer.describe_topic(name).topic_id))
 
     def delete_topics(self) -> int:
-        """Delete whatever was created; how many topics that were."""
+        """Delete all topics and return their number."""
         with Peer(self.broker.host, self.broker.port) as peer:
             listed = peer.call(MetadataRequest(topics=None), 4).topics
             names = [topic.name for topic in listed if topic.name is not None]
@@ -185,7 +186,9 @@ class Storm:
         self._drop_connection()
 
     def _bad_prefix(self, payload: bytes) -> None:
-        """A size that is not the payload's; the broker closes now or when our half is closed."""
+        """Send a frame with a wrong size prefix. The broker must close no later than the client
+        does.
+        """
         size = self.source.choice(
             (0, -1, 2**31 - 1, -(2**31), len(payload) - 1, len(payload) + 1, 1, 9, 104_857_601)
         )
@@ -202,7 +205,7 @@ class Storm:
                 raise BadAnswerError(f"size {size}: the connection stays open") from error
 
     def _volley(self, shots: list[Shot]) -> list[Shot]:
-        """Send all, and a last one that shows the end; returns those to be sent again."""
+        """Send the requests followed by a sentinel, and return those that must be sent again."""
         peer = self._connection()
         sentinel = framed(ApiVersionsRequest(), 0, correlation_id=SENTINEL)
         frames = [struct.pack(">i", len(shot.data)) + shot.data for shot in shots]
@@ -232,7 +235,7 @@ class Storm:
             self.outcomes["unanswered"] += 1
 
     def _match(self, left: list[Shot], correlation_id: int, answer: bytes) -> list[Shot]:
-        """Judge the answer; what is left to be answered."""
+        """Validate a response, and return the requests that still await theirs."""
         for position, shot in enumerate(left):
             if shot.correlation_id == correlation_id:
                 self._passed_over(left[:position])
@@ -241,7 +244,11 @@ class Storm:
         raise BadAnswerError(f"an answer to nothing we sent: {answer.hex()}")
 
     def _closed(self, left: list[Shot]) -> list[Shot]:
-        """The first one that was not answered is to blame, or the answers before it were lost."""
+        """Handle a closed connection, and return the requests that must be sent again.
+
+        Either the first unanswered request caused the close, or its response was lost with the
+        connection.
+        """
         if not left:
             return []
         blamed, rest = left[0], left[1:]
@@ -264,7 +271,7 @@ class Storm:
         with Peer(self.broker.host, self.broker.port) as peer:
             peer.api_versions()
 
-    # --- judging
+    # --- validating responses
 
     def _judge(self, shot: Shot, answer: bytes) -> None:
         key, version = shot.api
@@ -287,9 +294,7 @@ class Storm:
 
 
 def _is_costly(shot: Shot) -> bool:
-    """Whether the request, by chance, is one that costs what it should: it unregisters the broker,
-    or makes thousands of partitions.
-    """
+    """Return whether the request would unregister the broker or create very many partitions."""
     key, version = shot.api
     if key == ApiKey.UNREGISTER_BROKER:
         return True

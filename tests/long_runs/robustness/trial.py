@@ -1,4 +1,4 @@
-"""A storm on one broker from beginning to end: what it used, what it logged, what was wrong."""
+"""Runs a fuzzer against one broker, and checks the broker's resource usage, log and health."""
 
 import gc
 import time
@@ -12,14 +12,15 @@ from long_runs.robustness import process
 from long_runs.robustness.storm import BadAnswerError, Storm
 
 STEPS = 10
-# The first part of a storm imports and compiles what the rest uses.
+# Memory is compared after this fraction of the run, during which the broker imports and compiles
+# code.
 WARM_AFTER = 0.2
 RSS_GROWTH_KIB = 6 << 10
 DESCRIPTOR_GROWTH = 8
 
 
 class Trial:
-    """Runs a storm in steps; afterwards `faults` says what the broker did wrong."""
+    """Runs a fuzzer in steps. Afterwards, `faults` lists what the broker did wrong."""
 
     def __init__(self, broker: RunningBroker, seed: int, storm: Storm | None = None) -> None:
         self.broker = broker
@@ -30,7 +31,7 @@ class Trial:
         self._failure: str | None = None
 
     def steps(self, count: int) -> Iterator[int]:
-        """Run the storm; yields how many requests were sent, after each of ten steps."""
+        """Send `count` requests in ten steps, and yield the number sent so far after each step."""
         step = max(count // STEPS, 1)
         for number in range(STEPS):
             try:
@@ -43,7 +44,9 @@ class Trial:
             yield (number + 1) * step
 
     def _measure(self) -> None:
-        """What the broker uses with the storm's topics and connections gone."""
+        """Close the fuzzer's connections, delete its topics, and measure the broker's resource
+        usage.
+        """
         self.storm.close()
         self.storm.delete_topics()
         gc.collect()
@@ -51,17 +54,17 @@ class Trial:
         self.descriptors.append(process.descriptor_count(self.broker.pid))
 
     def usage(self) -> str:
-        """The last measurement."""
+        """Format the latest measurement."""
         return f"RSS {self.rss_kib[-1] / 1024:6.1f} MiB, {self.descriptors[-1]} descriptors"
 
     def report(self) -> str:
-        """What became of the requests."""
+        """Format a summary of the outcomes and error codes."""
         outcomes = ", ".join(f"{n} {what}" for what, n in self.storm.outcomes.most_common())
         codes = ", ".join(f"{code}: {n}" for code, n in sorted(self.storm.errors.items()))
         return f"{outcomes}\nerror codes in answers: {codes}\n{self._log_lines()} lines in the log"
 
     def faults(self) -> list[str]:
-        """Everything that must not be; produces, fetches, kills and starts again to find out."""
+        """Return all faults found. This also produces, fetches, kills and restarts the broker."""
         found = [self._failure] if self._failure else []
         assert self.broker.process is not None
         if self.broker.process.poll() is not None:
@@ -70,7 +73,8 @@ class Trial:
         found += self._log_faults()
         try:
             serve_normally(self.broker)
-            # What the storm has left in the metadata and in the logs must be readable, too.
+            # The broker must also be able to load what the fuzzer has left in the metadata and the
+            # logs.
             self.broker.kill()
             self.broker.start()
             serve_normally(self.broker)
@@ -100,7 +104,7 @@ class Trial:
         if count:
             at = text.index("Traceback (most recent call last)")
             yield f"{count} tracebacks in the log, the first: {text[max(at - 300, 0) : at + 3000]}"
-        # One line for each connection that was closed, a few for each topic of ours.
+        # The broker may log one line per closed connection, and a few lines per topic.
         outcomes = self.storm.outcomes
         bad = outcomes["closed"] + outcomes["bad prefix"] + outcomes["waits"]
         lines = self._log_lines()
@@ -109,7 +113,7 @@ class Trial:
 
 
 def serve_normally(broker: RunningBroker) -> None:
-    """A fresh topic is written and read. AssertionError when that is not possible."""
+    """Create a topic, write to it and read it back. Raises AssertionError on failure."""
     with Peer(broker.host, broker.port) as peer:
         name = f"normal-{time.monotonic_ns()}"
         topic = Topic.create(peer, name, 1, {"max.message.bytes": "1000000"})

@@ -1,6 +1,6 @@
-"""Requests that are well formed and mean anything: every field from what is likely to hurt.
+"""Generates well-formed requests whose fields have edge-case values.
 
-The codec can write them, so a broker must answer every one of them, never close the connection.
+The codec can encode these requests, so the broker must respond instead of closing the connection.
 """
 
 import random
@@ -31,28 +31,25 @@ CONFIG_KEYS = (
     "",
 )
 CONFIG_VALUES = ("", "-1", "0", "1", "1000", "compact", "delete", "gzip", "LogAppendTime", "x")
-# Nothing may keep a connection waiting for long: the storm waits for every answer.
+# Timeouts are short, because the fuzzer waits for every response.
 TIMEOUTS_MS = (0, 1, 5, -1)
 SMALL = {
     "num_partitions": (-1, 0, 1, 3),
     "count": (-1, 0, 1, 4, 5),
     "replication_factor": (-1, 1),
-    "broker_id": (-1, 7),  # never the broker's own: it could be told to unregister
+    "broker_id": (-1, 7),  # never the broker's own id, which could unregister it
 }
 
 
 class Imagination:
-    """Makes messages up; owns nothing but its random source.
-
-    `topics` are names and ids of topics that (may) exist.
-    """
+    """Generates random requests. `topics` holds the names and ids of topics that may exist."""
 
     def __init__(self, source: random.Random, topics: Sequence[tuple[str, uuid.UUID]]) -> None:
         self.source = source
         self.topics = topics
 
     def request(self, key: ApiKey, version: int) -> Message:
-        """A request that can be encoded in `version`."""
+        """Return a random request that can be encoded in `version`."""
         message = self._struct(request_class(key), version)
         assert isinstance(message, Message)
         return message
@@ -60,7 +57,7 @@ class Imagination:
     def _struct(self, struct: type[Struct], version: int) -> Struct:
         made = struct()
         for field in fields_of(struct):
-            # Tagged fields are absent more often than not.
+            # Most tagged fields are left out.
             if field.in_version(version) and not (
                 field.tagged_in(version) and self.source.random() < 0.7
             ):
@@ -127,10 +124,13 @@ class Imagination:
         unknown = source.choice((ZERO_UUID, uuid.UUID(int=1), uuid.UUID(int=7 << 70)))
         return source.choice(NAMES), unknown
 
-    # --- record batches: their own little language
+    # --- record batches
 
     def records(self) -> bytes:
-        """One batch, most often a good one; damaged ones have an honest CRC, or none at all."""
+        """Return the records of a Produce request: a valid, corrupted, extended or truncated batch.
+
+        A corrupted batch gets a matching CRC, so that the broker looks beyond the checksum.
+        """
         source = self.source
         batch = self._batch()
         lot = source.random()

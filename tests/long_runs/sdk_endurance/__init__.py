@@ -1,1 +1,1 @@
-"""Long runs of the SDK: `failovers` counts records while nodes die, `soak` looks for leaks."""
+"""Long runs of the SDK. `failovers` verifies records while nodes die, and `soak` finds leaks."""

@@ -1,8 +1,8 @@
-"""Kills the nodes of a cluster in turn under five clients of each kind, and counts every record.
+"""Kills the nodes of a cluster in turn under five clients of each kind, and verifies every record.
 
     PYTHONPATH=tests python -m long_runs.sdk_endurance.failovers --failovers 30
 
-The exit code is 1 if a record was lost, repeated or reordered, or an aborted one was read.
+The exit status is 1 if a record was lost, repeated or reordered, or if an aborted one was read.
 """
 
 import argparse
@@ -44,7 +44,7 @@ async def run(cluster: RunningCluster, failovers: int, transaction_version: int)
 
 
 def _restore(cluster: RunningCluster) -> None:
-    """Afterwards every node leads partitions and coordinates again."""
+    """Restart the killed node, and move its partition and coordinator leaderships back to it."""
     cluster.start()
     cluster.wait_in_sync(*TOPICS, *_INTERNAL)
     for topic in (*TOPICS, *_INTERNAL):

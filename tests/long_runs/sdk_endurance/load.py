@@ -1,10 +1,11 @@
-"""A steady load whose records are all accounted for, in constant memory.
+"""A steady load of SDK clients that verifies every record in constant memory.
 
     writers ──> plain ──> readers (classic group)
                   └─────> services (KIP-848)
     transactional writers ──> input ──> copiers (exactly once) ──> output ──> auditor
 
-Each writer counts up under each of its keys. A `Ledger` expects exactly the next number.
+Each writer produces increasing numbers under each of its keys. A `Ledger` expects exactly the next
+number for each key.
 """
 
 import asyncio
@@ -38,7 +39,7 @@ class DeliberateAbort(Exception):
 
 
 class Ledger:
-    """What one consumer group has seen."""
+    """Counts the records that one consumer group has seen, skipped and repeated."""
 
     def __init__(self, written: Counter[bytes]) -> None:
         self.written = written
@@ -65,7 +66,7 @@ class Ledger:
 
 
 class Load:
-    """`width` clients of each kind; a plain writer sends ten records every `interval_s`."""
+    """Runs `width` clients of each kind. A plain writer sends ten records every `interval_s`."""
 
     def __init__(self, bootstrap: str, width: int, interval_s: float) -> None:
         self._bootstrap = bootstrap
@@ -108,7 +109,7 @@ class Load:
         self._tasks.append(asyncio.create_task(client))
 
     def check(self) -> None:
-        """Raises what has ended a client."""
+        """Re-raise the exception of any client that has failed."""
         for task in self._tasks:
             if task.done():
                 task.result()
@@ -123,14 +124,14 @@ class Load:
         await eventually(probe, timeout_s=120, interval_s=0.1)
 
     async def progress(self) -> None:
-        """Wait until every group has read a further record of every key."""
+        """Wait until every group has read a new record for every key."""
         marks = [(each, each.written.copy()) for each in self.ledgers.values()]
         await self._wait_for(
             lambda: all(len(each.seen - mark) == self._width * _KEYS for each, mark in marks)
         )
 
     async def settle(self) -> None:
-        """Stop writing, and wait until everything is read. All clients stay connected."""
+        """Stop writing, and wait until every record is read. All clients stay connected."""
         self._writing.clear()
         await self._wait_for(lambda: not self._busy_writers)
         await self._wait_for(
@@ -138,7 +139,7 @@ class Load:
         )
 
     def service(self) -> Service:
-        """A member of the group `services`."""
+        """Create a member of the group `services`."""
         handler = self.ledgers["services"].enter
         options: dict[str, Any] = {"group_protocol": "consumer", "stop_signals": ()}
         return Service(handler, self._bootstrap, "plain", group="services", **options)
@@ -166,7 +167,7 @@ class Load:
                             await producer.send_many("input", values, keys=keys)
                             _abort_sometimes(turn)
                         written.update(keys)
-                else:  # not awaited, so that several batches are in flight when a leader dies
+                else:  # Not awaiting keeps several batches in flight when a leader dies.
                     for key, value in zip(keys, values, strict=True):
                         producer.post("plain", value, key=key)
                     written.update(keys)
@@ -203,7 +204,7 @@ class Load:
             self.forced_aborts += 1
 
     def report(self) -> bool:
-        """Print the ledgers; returns whether all are exact."""
+        """Print the ledgers, and return whether every group has read each record exactly once."""
         for name, ledger in self.ledgers.items():
             say(f"{name}: {ledger}")
         say(f"{self.forced_aborts} transactions were aborted by a failure or a rebalance")

@@ -1,10 +1,11 @@
-"""Runs a mixed load on one broker and looks for what grows or stays behind (Linux only).
+"""Runs a mixed SDK load against one broker and looks for resource leaks (Linux only).
 
     PYTHONPATH=tests python -m long_runs.sdk_endurance.soak --minutes 20
 
-Besides the steady load, clients come and go, which rebalances a group, and records fail. The exit
-code is 1 if memory grows after the first quarter, a task or a descriptor is left, a record is
-miscounted, or an idle producer and consumer together use 0.5 % of a core.
+In addition to the steady load, clients join and leave, which rebalances a group, and some records
+fail. The exit status is 1 if memory grows after the first quarter of the run, a task or descriptor
+leaks, a record is lost or repeated, or an idle producer and consumer together use at least 0.5 % of
+a core.
 """
 
 import argparse
@@ -45,14 +46,16 @@ def usage() -> Usage:
     pages = int(Path("/proc/self/statm").read_text().split()[1])
     descriptors = len(list(Path("/proc/self/fd").iterdir()))
     rss_kib = pages * os.sysconf("SC_PAGE_SIZE") // 1024
-    # The windows of latency samples are bounded, but those of rare events take hours to fill.
+    # Latency samples are not counted. Their windows are bounded, but can take hours to fill.
     windows = (each for each in gc.get_objects() if type(each) is deque)
     samples = sum(len(each) for each in windows if each.maxlen == LATENCY_WINDOW)
     return Usage(rss_kib, sys.getallocatedblocks() - samples, len(asyncio.all_tasks()), descriptors)
 
 
 async def visit(bootstrap: str, load: Load, resident: Producer) -> None:
-    """Short-lived clients of each kind, and the rarer paths of a long-lived producer."""
+    """Run a short-lived client of each kind, and exercise the error paths of a
+    long-lived producer.
+    """
     service = load.service()
     running = asyncio.create_task(service.run())
     async with Admin(bootstrap) as admin, Producer(bootstrap, compression="gzip") as visitor:
@@ -73,7 +76,7 @@ async def idle_cpu() -> float:
 
 
 def is_flat(samples: list[Usage]) -> bool:
-    """Compares the second quarter of the run with the last."""
+    """Return whether memory use in the last quarter of the run is close to that in the second."""
     quarter = max(1, len(samples) // 4)
     flat = True
     for name in ("rss_kib", "allocated_blocks"):
@@ -86,7 +89,7 @@ def is_flat(samples: list[Usage]) -> bool:
 
 async def run(bootstrap: str, minutes: float) -> bool:
     async with Admin(bootstrap):
-        pass  # the loop opens some descriptors of its own with the first connection
+        pass  # The event loop opens some descriptors with its first connection.
     await asyncio.sleep(0.1)
     before, began = usage(), time.monotonic()
     samples: list[Usage] = []
@@ -103,7 +106,7 @@ async def run(bootstrap: str, minutes: float) -> bool:
             await consumer.next_batch(timeout_ms=2_000)
             idle = await idle_cpu()
     say(f"idle CPU, a producer and a group member: {idle:.2%}")
-    await asyncio.sleep(0.1)  # transports close their sockets in a later iteration
+    await asyncio.sleep(0.1)  # Transports close their sockets in a later iteration.
     after = usage()
     left = (after.tasks - before.tasks, after.descriptors - before.descriptors)
     say(f"left behind: {left[0]} tasks, {left[1]} descriptors")

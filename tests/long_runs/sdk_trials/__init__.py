@@ -1,1 +1,1 @@
-"""Every await of the SDK keeps its time while its broker dies: `make trials`."""
+"""Checks that every SDK call honours its timeout while the broker fails: `make trials`."""

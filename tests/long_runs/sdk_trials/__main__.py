@@ -1,10 +1,10 @@
-"""Takes the broker away under every public awaitable of the SDK, and says how late each returned.
+"""Makes the broker fail during every public async call of the SDK, and reports late returns.
 
     PYTHONPATH=tests python -m long_runs.sdk_trials --trials 100 --seed 1
 
-Each awaitable gets that many trials for each `Failure` of the broker; in half of them the
-broker goes before the call, in half at a random moment among the calls. Exit code 1 when one
-returned more than 0.2 s after its timeout, or raised what is no error of the client's.
+Each call is tried that many times for each kind of failure. In half of the trials the broker fails
+before the call, and in the other half at a random moment during the calls. The exit status is 1 if
+a call returned more than 0.2 s after its timeout or raised an unexpected exception.
 """
 
 import argparse
@@ -57,7 +57,9 @@ async def run(trials: int, seed: int) -> list[Outcome]:
 
 
 def report(outcomes: Sequence[Outcome]) -> bool:
-    """Prints a row for each awaitable; whether all kept their time."""
+    """Print a row for each awaitable, and return whether all calls were on time and
+    without faults.
+    """
     say("| awaitable | trials | interrupted | latest, ms | loop's own, ms | too late | the SDK's |")
     say("|---|---|---|---|---|---|---|")
     for name in TRIALS:
@@ -93,7 +95,7 @@ def main() -> int:
     parser.add_argument("--trials", type=int, default=100)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     arguments = parser.parse_args()
-    logging.getLogger("minikafka_client").setLevel(logging.ERROR)  # outages are the point here
+    logging.getLogger("minikafka_client").setLevel(logging.ERROR)  # Outages are expected.
     say(f"seed {arguments.seed}, {len(TRIALS)} awaitables")
     return 0 if report(asyncio.run(run(arguments.trials, arguments.seed))) else 1
 

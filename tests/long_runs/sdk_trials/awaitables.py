@@ -1,4 +1,4 @@
-"""What of the SDK can be awaited, found by looking at it: nobody has to remember a list."""
+"""Finds the SDK's public awaitables by introspection, so that no list has to be maintained."""
 
 import inspect
 from typing import Any
@@ -9,7 +9,7 @@ PROTOCOL = ("__aenter__", "__aexit__", "__aiter__", "__await__")
 
 
 def public_awaitables() -> set[str]:
-    """`Class.method` for all of the public classes that can be awaited, iterated or entered."""
+    """Return `Class.method` for each public method that can be awaited, iterated or entered."""
     found = set()
     for name in minikafka_client.__all__:
         cls = getattr(minikafka_client, name)

@@ -1,4 +1,4 @@
-"""The trials of the admin client: one call each, with `timeout_ms` as every call takes it."""
+"""Timeout trials for the admin client. Each trial makes one call with `timeout_ms`."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from uuid import UUID

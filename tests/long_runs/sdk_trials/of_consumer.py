@@ -1,4 +1,4 @@
-"""The trials of the consumer: alone, in a group, and while it joins one."""
+"""Timeout trials for the consumer: without a group, in a group, and while it joins a group."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -116,7 +116,7 @@ async def partitions(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         yield lambda: consumer.partitions(world.fresh("unheard"), timeout_ms)
 
 
-# --- reading: from the end, where nothing comes
+# --- reading at the end of the log, where no records arrive
 
 
 @trial("Consumer.next_batch")
@@ -168,7 +168,7 @@ async def iterate(world: World, timeout_ms: float) -> AsyncIterator[Call]:
         yield call
 
 
-# --- in a group of KIP-848
+# --- in a KIP-848 group
 
 _MODERN: dict[str, Any] = {"group_protocol": "consumer", "start": "earliest", **BRIEFLY}
 

@@ -1,4 +1,7 @@
-"""The trials of the producer. Records are posted within the call: before, they would be sent."""
+"""Timeout trials for the producer.
+
+Records are posted inside the measured call, because earlier ones would be sent before the failure.
+"""
 
 from collections.abc import AsyncIterator
 

@@ -1,4 +1,4 @@
-"""The trials of the share consumer and of the service loop on a queue."""
+"""Timeout trials for `ShareConsumer` and `ShareService`."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -1,4 +1,4 @@
-"""The trials of transactions and of the service loop."""
+"""Timeout trials for transactions and for `Service`."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -1,4 +1,4 @@
-"""The ways in which a broker is taken away, and brought back."""
+"""Makes a broker fail in one of three ways, and restores it."""
 
 import asyncio
 import os
@@ -12,15 +12,17 @@ from harness.broker import RunningBroker
 
 class Failure(Enum):
     KILLED = "killed"
-    """Connections are closed, new ones are refused."""
+    """Open connections are closed, and new ones are refused."""
     STOPPED = "stopped"
-    """Connections stay open and new ones are accepted, but nothing is answered."""
+    """Connections stay open and new ones are accepted, but no request gets a response."""
     UNREACHABLE = "unreachable"
-    """Connections are closed, and attempts to connect get no reply at all."""
+    """Open connections are closed, and connection attempts get no reply at all."""
 
 
 class Outage:
-    """Takes the broker away, from any thread, and knows when that was."""
+    """One failure of the broker. `begin` may be called from any thread, and stores the time in
+    `at`.
+    """
 
     def __init__(self, broker: RunningBroker, failure: Failure) -> None:
         self.at: float | None = None
@@ -36,7 +38,7 @@ class Outage:
             return
         self._broker.kill()
         if self.failure is Failure.UNREACHABLE:
-            # The kernel drops the SYNs for a socket whose accept queue is full.
+            # The kernel drops SYN packets for a socket whose accept queue is full.
             address = (self._broker.host, self._broker.port)
             self._sockets.enter_context(socket.create_server(address, backlog=0))
             filler = self._sockets.enter_context(socket.socket())

@@ -1,8 +1,8 @@
-"""One round: all trials get ready, the broker is taken away, every call is timed.
+"""Runs one round: prepares all trials, makes the broker fail, and times every call.
 
-The calls begin at random moments within `SPREAD_S`; the broker goes before all of them or at a
-random moment among them, by a thread, so that it need not be one at which the loop is idle.
-Some calls are cancelled at a random moment as well; they must not swallow that.
+The calls start at random moments within `SPREAD_S`. The broker fails either before all calls or at
+a random moment among them. A thread triggers the failure, so it can happen while the event loop is
+busy. Some calls are also cancelled at a random moment, and must not swallow the cancellation.
 """
 
 import asyncio
@@ -30,7 +30,11 @@ class Moment(Enum):
 
 
 class Outcome(NamedTuple):
-    """How late a call returned; `stalled_s` of that the loop had no time for anybody."""
+    """The result of one call.
+
+    `late_s` is the time by which it exceeded its timeout. The event loop was stalled for
+    `stalled_s`.
+    """
 
     trial: str
     failure: Failure
@@ -38,13 +42,13 @@ class Outcome(NamedTuple):
     late_s: float
     stalled_s: float
     interrupted: bool
-    """Whether the call had begun before the broker went, and ended after."""
+    """Whether the broker failed while the call was running."""
     fault: str
-    """What was raised that a caller does not expect."""
+    """The unexpected exception or behaviour, or an empty string."""
 
 
 class Watchdog:
-    """Adds up how late a timer of the same loop is: the share of the machine in a call's delay."""
+    """Sums the delays of a periodic timer, to measure how long a busy machine stalls the loop."""
 
     def __init__(self) -> None:
         self.stalled_s = 0.0
@@ -71,7 +75,7 @@ class Watchdog:
 async def run_round(
     world: World, trials: Iterable[Trial], failure: Failure, moment: Moment
 ) -> list[Outcome]:
-    """Raises what keeps a trial from getting ready. The broker is well again afterwards."""
+    """Run one round and restore the broker. Raises the error of a trial that cannot be prepared."""
     watchdog = Watchdog()
     outage = Outage(world.broker, failure)
     async with AsyncExitStack() as stack:
@@ -108,7 +112,7 @@ async def _get_ready(
             try:
                 call = await stack.enter_async_context(trial.arrange(world, timeout_ms))
                 return trial, call, timeout_ms
-            except ClientError:  # its timeout was too short for a machine under load
+            except ClientError:  # The timeout was too short for a busy machine.
                 if attempt == _ATTEMPTS - 1:
                     raise
         raise AssertionError
@@ -137,8 +141,8 @@ async def _measure(
         if cancellation.expired():
             fault = "the cancellation was swallowed"
     except (ClientError, TimeoutError):
-        pass  # how a call ends is not judged here, only when
-    except Exception as error:  # noqa: BLE001 -- reported with all others
+        pass  # Only the duration of the call matters here, not its result.
+    except Exception as error:  # noqa: BLE001  # It is reported later.
         fault = repr(error)
     ended = loop.time()
     interrupted = outage.at is not None and begun < outage.at < ended

@@ -1,4 +1,4 @@
-"""All trials: importing the modules that make them fills the table."""
+"""Imports all trial modules, which registers their trials in `TRIALS`."""
 
 from long_runs.sdk_trials import of_admin, of_consumer, of_producer, of_queues, of_transactions
 from long_runs.sdk_trials.world import TRIALS, covered

@@ -1,8 +1,7 @@
-"""The broker that dies in the trials, what there is on it, and the table of trials.
+"""The broker that the timeout trials share, and the registry of trials.
 
-A trial is an asynchronous context manager: it makes a client and gets it ready while the broker is
-well, hands out the call that is to be measured, and cleans up. What the call leaves behind must not
-matter to others: many trials share a broker.
+A trial is an async context manager. It prepares a client while the broker is healthy, yields the
+call to measure, and cleans up. Many trials share one broker, so they must not affect each other.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -17,17 +16,17 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 
 TOPIC = "trials"
 WRITTEN = "trials-written"
-"""Where producers write to, so that readers of the other topic wait."""
+"""Producers write to this topic, so that the consumers of `TOPIC` keep waiting."""
 GROUP = "trials-done"
 PARTITIONS = 3
 RECORDS = 30
 PLACE = TopicPartition(TOPIC, 0)
 BRIEFLY: dict[str, Any] = {"close_timeout_ms": 50, "retry_backoff_ms": 20}
-"""For clients that are closed by the trial, when everything has been measured."""
+"""Short timeouts for clients that a trial closes after the measurement."""
 
 
 class World:
-    """One broker with two topics and a group without members; names that nobody has used yet."""
+    """A broker with two topics and an empty group. `fresh` generates unused names."""
 
     def __init__(self, broker: RunningBroker, random: Random) -> None:
         self.broker = broker
@@ -52,7 +51,7 @@ class World:
 
     @asynccontextmanager
     async def member(self, **options: Any) -> AsyncIterator[Consumer]:
-        """A consumer that has joined a group of its own and has partitions."""
+        """Yield a consumer that has joined a new group and has been assigned partitions."""
         consumer = Consumer(
             self.bootstrap,
             TOPIC,
@@ -72,7 +71,7 @@ Arrange = Callable[[World, float], AbstractAsyncContextManager[Call]]
 
 
 class Trial(NamedTuple):
-    """`covers` names awaitables as `public_awaitables` does; a call must return in `timeout_ms`."""
+    """One trial. `covers` lists the awaitables that it tests, named as in `public_awaitables`."""
 
     name: str
     covers: tuple[str, ...]
@@ -85,7 +84,7 @@ TRIALS: dict[str, Trial] = {}
 def trial(
     *covers: str, variant: str = ""
 ) -> Callable[[Callable[[World, float], AsyncIterator[Call]]], Arrange]:
-    """Enter the decorated generator function (world, timeout_ms) into the table."""
+    """Register an async generator function `(world, timeout_ms)` as a trial."""
 
     def enter(function: Callable[[World, float], AsyncIterator[Call]]) -> Arrange:
         arrange = asynccontextmanager(function)
@@ -98,5 +97,5 @@ def trial(
 
 
 def covered() -> set[str]:
-    """The awaitables that have a trial."""
+    """Return the names of the awaitables that have a trial."""
     return {name for each in TRIALS.values() for name in each.covers}

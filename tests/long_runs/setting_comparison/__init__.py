@@ -1,5 +1,6 @@
-"""Apache Kafka's settings, and which values it takes of each: recorded once, compared in no time.
+"""Records Apache Kafka's settings and the values that it accepts, so that tests can compare them.
 
-`python -m long_runs.setting_comparison`, with `tests` on the path, asks Kafka's own classes and
-writes `recorded.json.gz`; it takes a minute or two and needs a JDK and Kafka's jars.
+`PYTHONPATH=tests python -m
+long_runs.setting_comparison` queries Kafka's own classes and writes `recorded.json.gz`. It takes a
+minute or two, and needs a JDK and Kafka's jars.
 """

@@ -1,4 +1,4 @@
-"""Asks Kafka's classes and writes the record. See the package."""
+"""Queries Kafka's configuration classes and writes the results to `recorded.json.gz`."""
 
 import json
 import subprocess
@@ -13,7 +13,7 @@ from long_runs.setting_comparison.values import OWN, values_to_try
 
 
 def main() -> int:
-    """Record every key and every value that was tried."""
+    """Record every setting, and Kafka's response to each value and combination that is tried."""
     apache.install()
     java_programs.install()
     keys: dict[str, Keys] = _ask([])[0]
@@ -27,7 +27,7 @@ def main() -> int:
     for asked, answer in zip(questions, _ask(questions)[1:], strict=True):
         reasons[asked["kind"]][asked["key"]][asked["value"]] = answer
     sets = list(combinations())
-    # The value asked about changes nothing: that key is nobody's.
+    # Kafka ignores this unknown key, so only the combination itself is validated.
     nothing = {"kind": "broker", "key": "nobodys.key", "value": ""}
     whole = _ask([{"own": each, **nothing} for each in sets])[1:]
     write(keys, reasons, [(each, answer[0]) for each, answer in zip(sets, whole, strict=True)])

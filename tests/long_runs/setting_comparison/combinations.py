@@ -1,4 +1,4 @@
-"""Whole sets of settings: roles with listeners and voters, names with addresses, and more."""
+"""Generates complete server configurations that combine roles, listeners, voters and more."""
 
 from collections.abc import Iterator
 from itertools import product
@@ -12,7 +12,7 @@ _BASE: Final = {
 }
 _LISTENERS: Final = {"listeners": "PLAINTEXT://:9092,CONTROLLER://:9093"}
 
-#: every combination of these, None: unset
+#: Every combination of these values is tried. None leaves the setting unset.
 _ROLES: Final[dict[str, tuple[str | None, ...]]] = {
     "process.roles": ("broker", "controller", "broker,controller"),
     "listeners": (
@@ -54,7 +54,7 @@ _NAMES: Final[dict[str, tuple[str | None, ...]]] = {
     "inter.broker.listener.name": (None, "INTERNAL", "CONTROLLER", "PLAINTEXT"),
 }
 
-#: a line is a set of changes to a node that is broker and controller
+#: Each line is a set of changes to a combined broker and controller.
 _CHANGES: Final = """\
 security.inter.broker.protocol=PLAINTEXT
 security.inter.broker.protocol=SSL
@@ -191,8 +191,8 @@ request.timeout.ms=0
 initial.broker.registration.timeout.ms=0
 controlled.shutdown.enable=x
 broker.rack=
-"""  # noqa: E501  # a line is a set
-#: a line is a set of changes to a node of one role
+"""  # noqa: E501  # one set per line
+#: Each line is a set of changes to a node that has a single role.
 _OF_ONE_ROLE: Final = """\
 advertised.listeners=PLAINTEXT://h:1
 advertised.listeners=CONTROLLER://h:1
@@ -206,7 +206,7 @@ early.start.listeners=CONTROLLER
 
 
 def combinations() -> Iterator[dict[str, str]]:
-    """Each is a whole server.properties."""
+    """Yield the configurations to try. Each is a complete server.properties."""
     yield from ({"node.id": "1", **chosen} for chosen in _every(_ROLES))
     yield from ({**_BASE, **chosen} for chosen in _every(_NAMES))
     for change in _lines(_CHANGES):

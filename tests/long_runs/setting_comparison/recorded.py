@@ -1,4 +1,4 @@
-"""The record on disk: compressed JSON, the same bytes for the same answers."""
+"""Reads and writes `recorded.json.gz`. The same results always produce the same bytes."""
 
 import gzip
 import json
@@ -7,25 +7,26 @@ from typing import Any, Final
 
 _FILE: Final = Path(__file__).with_name("recorded.json.gz")
 
-#: of one kind (broker, topic, group, client-metrics):
-#: key → type, default, validator, internal, mode (of changes while a broker runs)
+#: The settings of one kind (broker, topic, group or client-metrics). Each key maps to its type,
+#: default, validator, internal flag and dynamic update mode.
 Keys = dict[str, dict[str, Any]]
-#: key → value → why Kafka refuses it; of a broker: [at a start, while it runs, for all brokers]
+#: For each key and value, the reasons why Kafka rejects it. A broker setting has three: at startup,
+#: as a dynamic per-broker config, and as a cluster-wide default.
 Reasons = dict[str, dict[str, list[str | None]]]
 
 
-#: whole sets of settings, each with why Kafka refuses to start with them
+#: Complete configurations, each with the reason why Kafka refuses to start with it.
 Combinations = list[tuple[dict[str, str], str | None]]
 
 
 def write(keys: dict[str, Keys], reasons: dict[str, Reasons], combinations: Combinations) -> None:
-    """Both by kind."""
+    """Write the recording. `keys` and `reasons` are keyed by the kind of setting."""
     found = {"keys": keys, "reasons": reasons, "combinations": combinations}
     text = json.dumps(found, sort_keys=True)
     _FILE.write_bytes(gzip.compress(text.encode(), mtime=0))
 
 
 def read() -> tuple[dict[str, Keys], dict[str, Reasons], Combinations]:
-    """What `write` has written."""
+    """Return the keys, reasons and combinations of the recording."""
     found = json.loads(gzip.decompress(_FILE.read_bytes()))
     return found["keys"], found["reasons"], found["combinations"]

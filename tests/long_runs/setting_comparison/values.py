@@ -1,9 +1,9 @@
-"""The values that are tried of each setting: by its type, and around the limits that it names."""
+"""Chooses the values to try for a setting, based on its type and on its validator's limits."""
 
 import re
 from typing import Final
 
-#: a node that is all there is of its cluster
+#: The settings of a single-node cluster.
 OWN: Final = {
     "process.roles": "broker,controller",
     "node.id": "7",
@@ -25,7 +25,7 @@ _BY_TYPE: Final = {
 
 
 def values_to_try(kind: str, default: str | None, validator: str | None) -> list[str]:
-    """Texts for a setting of this type, default and validator, as Kafka names them."""
+    """Return the values to try for a setting with this Kafka type, default and validator."""
     numbers = {int(text) for text in re.findall(r"-?\d+", validator or "")}
     if kind in ("INT", "LONG", "SHORT"):
         if default is not None and re.fullmatch(r"-?\d+", default):

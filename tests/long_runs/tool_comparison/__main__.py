@@ -1,4 +1,4 @@
-"""The command; ends with 1 if there are differences."""
+"""Runs the comparison of Kafka's tools, and exits with status 1 if there are differences."""
 
 import sys
 import tempfile

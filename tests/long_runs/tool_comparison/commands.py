@@ -1,8 +1,8 @@
-"""What the tools are asked, one command a line, part by part of the story.
+"""The tool commands for each phase of the scenario, one per line.
 
-`@broker` and `@controller` stand for where to ask; without either of them it is a broker. `@NAME`
-is the path of the document NAME. After `# own words` the texts of refusals are not compared: the
-kind of the error is Kafka's, the words are minikafka's.
+`@broker` and `@controller` are replaced by the bootstrap option, and a broker is the default.
+`@NAME` is replaced by the path of the document NAME. For a command that ends in `# own words`, only
+the type of an error is compared, because minikafka words the message differently.
 """
 
 from typing import Any

@@ -1,8 +1,8 @@
-"""The differences that are meant to be."""
+"""The intended differences between the tools' output for Apache Kafka and for minikafka."""
 
 import re
 
-# (tool, what a differing line looks like, why)
+# Each entry has the tool, a pattern for the differing lines, and the reason.
 _MEANT = [
     (
         "kafka-configs",
@@ -15,7 +15,7 @@ _MEANT = [
 def without_known(
     tool: str, theirs: list[str], ours: list[str]
 ) -> tuple[list[str], list[str], list[str]]:
-    """Both answers without what is known to differ, and the reasons that have been used."""
+    """Remove the known differences from both outputs. Also return the reasons that applied."""
     reasons = []
     for of_tool, pattern, reason in _MEANT:
         if tool == of_tool:

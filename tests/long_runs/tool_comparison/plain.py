@@ -1,11 +1,11 @@
-"""What a tool has printed without what no two clusters can have in common."""
+"""Normalizes a tool's output by removing ids, ports, times and other cluster-specific values."""
 
 import json
 import re
 
 from harness.cluster import RunningCluster
 
-# Their lines come in the order of a hash.
+# These tools print their lines in hash order.
 _UNORDERED = {
     "kafka-broker-api-versions",
     "kafka-client-metrics",
@@ -34,7 +34,7 @@ _CHANGING = [
 
 
 def plain(tool: str, printed: str, cluster: RunningCluster, *, own_words: bool) -> list[str]:
-    """The lines to compare; with `own_words` only the kind of an error counts."""
+    """Return the normalized lines. With `own_words`, the messages of exceptions are removed."""
     text = printed
     for node in cluster.nodes:
         name = f"node-{node.node_id}"
@@ -51,7 +51,7 @@ def plain(tool: str, printed: str, cluster: RunningCluster, *, own_words: bool) 
 
 
 def _ordered(line: str) -> str:
-    """A line of JSON with its lists of objects in order; any other line as it is."""
+    """Sort the keys and the lists of objects in a line of JSON. Return other lines unchanged."""
     if not line.startswith("{"):
         return line
     return json.dumps(_sorted(json.loads(line)), sort_keys=True)

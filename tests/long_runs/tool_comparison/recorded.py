@@ -1,4 +1,4 @@
-"""The answers of Apache Kafka 4.3.0 as a file, and what differs from them."""
+"""Stores the tools' output for Apache Kafka 4.3.0 in a file, and compares other output with it."""
 
 import gzip
 import json
@@ -21,7 +21,7 @@ def read() -> list[Answer]:
 
 
 def differences(theirs: list[Answer], ours: list[Answer]) -> tuple[list[str], set[str]]:
-    """What to print of them, and the reasons why some lines were not compared."""
+    """Return the lines of a diff, and the reasons why some lines were not compared."""
     assert [each.command for each in theirs] == [each.command for each in ours]
     found: list[str] = []
     reasons: set[str] = set()

@@ -1,4 +1,4 @@
-"""What happens to a cluster, and what the tools say of it meanwhile."""
+"""Takes a cluster through the scenario, and collects the output of Kafka's tools at each phase."""
 
 import json
 import shlex
@@ -33,7 +33,7 @@ _RECORDS = [Keyed(b"key-%d" % number, b"value") for number in range(30)]
 
 
 class Answer(NamedTuple):
-    """What came of one command."""
+    """The normalized output of one command."""
 
     command: str
     tool: str
@@ -41,7 +41,7 @@ class Answer(NamedTuple):
 
 
 class Story:
-    """The answers of one cluster, in the order of the story."""
+    """Runs the scenario on one cluster, and collects the output of each command in `answers`."""
 
     def __init__(self, cluster: RunningCluster, tools: ToolHost, directory: Path) -> None:
         self._cluster = cluster
@@ -52,7 +52,7 @@ class Story:
             self._path(name).write_text(json.dumps(document))
 
     def tell(self) -> None:
-        """All of it."""
+        """Run all phases of the scenario."""
         cluster = self._cluster
         cluster.create_topic("led", assignment=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
         cluster.create_topic("thin", assignment=[[1, 2]])
@@ -91,7 +91,7 @@ class Story:
         self._cluster.until(f"{topic} at {replicas}", there)
 
     def _commit(self, group: str) -> None:
-        """As a consumer without a group's protocol does."""
+        """Commit offsets without joining the group, as a consumer with manual assignment does."""
         places = [
             OffsetCommitRequestPartition(partition_index=index, committed_offset=2)
             for index in range(3)
@@ -107,7 +107,7 @@ class Story:
 
         self._cluster.until("a commit", committed)
 
-    # -- one command ------------------------------------------------------------------------------
+    # -- running commands
 
     def _ask(self, part: str) -> None:
         for line in part.strip().splitlines():
@@ -123,7 +123,10 @@ class Story:
             self._wait_for_metadata_to_propagate()
 
     def _wait_for_metadata_to_propagate(self) -> None:
-        """Until every node knows what the last command has changed: it knows what came later."""
+        """Wait until every node has applied the changes of the last command.
+
+        This writes a later change to the metadata log, and waits until every node shows that one.
+        """
         number = str(_LEAST + len(self.answers))
         config = AlterableConfig(name=_KEY, config_operation=0, value=number)
         alter = AlterConfigsResource(resource_type=_GROUP, resource_name=_BARRIER, configs=[config])
@@ -154,7 +157,7 @@ class Story:
             "@node": [str(asked.properties_file)],
         }
         if not {"@broker", "@controller"} & set(arguments):
-            # kafka-cluster has its options behind the word for what it shall do.
+            # kafka-cluster expects its options after the subcommand.
             arguments.insert(tool == "kafka-cluster", "@broker")
         words: list[str] = []
         for each in arguments:
@@ -167,7 +170,7 @@ class Story:
 
 
 def tell(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
-    """The story of a new cluster of three, whose brokers sweep no logs meanwhile."""
+    """Run the scenario on a new three-node cluster, in which retention does not run meanwhile."""
     directory.mkdir()
     settings = {"log.retention.check.interval.ms": "3600000"}
     with RunningCluster(directory, settings=settings, software=software, first_id=1) as cluster:

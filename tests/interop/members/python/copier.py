@@ -1,6 +1,6 @@
-"""The service of go/copier.go by confluent-kafka, in a group of KIP-848.
+"""The exactly-once copier of go/copier.go, written with confluent-kafka in a KIP-848 group.
 
-It handles errors as librdkafka's manual says and no further: one producer lasts the whole run.
+It handles errors only as librdkafka's manual prescribes, and never replaces its producer.
 """
 
 import sys
@@ -64,7 +64,7 @@ class Copier:
         retried(self.producer.send_offsets_to_transaction, offsets, group)
 
     def abort(self, batch: list[Message]) -> None:
-        """Give the transaction up and read its input again."""
+        """Abort the transaction, and seek back to read its input again."""
         retried(self.producer.abort_transaction)
         first = {each.partition(): each.offset() for each in reversed(batch)}
         for place in first.items():

@@ -1,4 +1,4 @@
-"""A group member by a Python library; arguments, events and commands are those of go/main.go."""
+"""A group member that uses a Python client. go/main.go describes its arguments and events."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ def say_record(partition: int, offset: int, value: bytes) -> None:
 
 
 class Commands:
-    """The lines of standard input, read by a thread; its end says `leave`."""
+    """Reads commands from standard input in a thread. The end of the input counts as `leave`."""
 
     def __init__(self) -> None:
         self._queue = queue.SimpleQueue[str]()
@@ -51,7 +51,7 @@ def ssl_context(given: dict[str, str]) -> ssl.SSLContext | None:
 
 
 def security(given: dict[str, str], tokens: object) -> dict[str, Any]:
-    """As kafka-python and aiokafka take it."""
+    """Return the security options in the form that kafka-python and aiokafka expect."""
     if "security" not in given:
         return {}
     return {
@@ -75,7 +75,7 @@ def sdk_security(given: dict[str, str]) -> dict[str, Any]:
 
 
 def run_confluent(given: dict[str, str], commands: Commands) -> None:
-    """confluent-kafka, that is librdkafka."""
+    """Run a member with confluent-kafka (librdkafka)."""
     import confluent_kafka
 
     settings: dict[str, Any] = {
@@ -94,7 +94,7 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
         settings["isolation.level"] = given["isolation"]
     if "instance" in given:
         settings["group.instance.id"] = given["instance"]
-    settings |= {key: value for key, value in given.items() if "." in key}  # its own, of security
+    settings |= {key: value for key, value in given.items() if "." in key}  # librdkafka's own
     consumer = confluent_kafka.Consumer(settings)
     consumer.subscribe(
         [given["topic"]],
@@ -120,8 +120,10 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
 
 def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
     warnings.simplefilter("ignore")
-    import kafka  # type: ignore[import-untyped]  # has none
-    from kafka.net.sasl.oauth import AbstractTokenProvider  # type: ignore[import-untyped]  # too
+    import kafka  # type: ignore[import-untyped]  # no type stubs
+
+    # no stubs
+    from kafka.net.sasl.oauth import AbstractTokenProvider  # type: ignore[import-untyped]
 
     class Tokens(AbstractTokenProvider):  # type: ignore[misc]  # untyped
         def token(self) -> str:
@@ -147,11 +149,11 @@ def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
         **security(given, Tokens()),
     )
     consumer.subscribe([given["topic"]], listener=Listener())
-    # A leader that learns of the partitions only when it has assigned them begins a rebalance.
+    # A leader that learns of the partitions only after assigning would start another rebalance.
     consumer.partitions_for_topic(given["topic"])
     while True:
-        # 3.0 discards a join that ends between two polls and joins again. By a returning static
-        # leader that is a rebalance, so the first join gets one long poll.
+        # kafka-python 3.0 discards a join that completes between two polls, and joins again. For a
+        # restarted static leader that causes a rebalance, so the first join gets one long poll.
         for records in consumer.poll(50 if consumer.assignment() else 2000).values():
             for record in records:
                 say_record(record.partition, record.offset, record.value)
@@ -168,8 +170,8 @@ def run_kafka_python(given: dict[str, str], commands: Commands) -> None:
 
 
 async def run_aiokafka(given: dict[str, str], commands: Commands) -> None:
-    import aiokafka  # type: ignore[import-untyped]  # has none
-    from aiokafka.abc import AbstractTokenProvider  # type: ignore[import-untyped]  # too
+    import aiokafka  # type: ignore[import-untyped]  # no type stubs
+    from aiokafka.abc import AbstractTokenProvider  # type: ignore[import-untyped]  # no stubs
 
     class Tokens(AbstractTokenProvider):  # type: ignore[misc]  # untyped
         async def token(self) -> str:
@@ -213,7 +215,7 @@ async def run_aiokafka(given: dict[str, str], commands: Commands) -> None:
 
 
 async def run_sdk(given: dict[str, str], commands: Commands) -> None:
-    """minikafka_client, for comparison."""
+    """Run a member with minikafka's own SDK."""
     from minikafka_client import Consumer
     from minikafka_client.errors import ClientError
 

@@ -1,4 +1,4 @@
-"""A transactional producer by a Python library; arguments and commands: see go/producer.go."""
+"""A transactional producer that uses a Python client. go/producer.go describes its commands."""
 
 import asyncio
 import inspect

@@ -1,4 +1,4 @@
-"""The worker of go/worker.go by confluent-kafka or the SDK, as `library` says."""
+"""The share group worker of go/worker.go, written with confluent-kafka and with the SDK."""
 
 import asyncio
 import sys
