@@ -11,6 +11,7 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 BROKER, SET = 4, 0
-MESSAGE_TOO_LARGE = 10
 ALTERED = {"max.connections.per.ip": "3", "message.max.bytes": "500"}
 
 
@@ -35,7 +35,7 @@ def alter(peer: Peer, configs: dict[str, str]) -> None:
     resource = AlterConfigsResource(resource_type=BROKER, resource_name="", configs=changes)
     request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
     (answer,) = peer.call(request, 1).responses
-    assert answer.error_code == 0, answer.error_message
+    assert answer.error_code == ErrorCode.NONE, answer.error_message
 
 
 def described(peer: Peer, node_id: int) -> dict[str, str | None]:
@@ -59,7 +59,10 @@ def is_let_in(broker: RunningBroker) -> bool:
 def check(broker: RunningBroker, peer: Peer, topic: str) -> None:
     wait_until(lambda: described(peer, broker.node_id) == ALTERED)
     wait_until(
-        lambda: Topic(peer, topic).produce(batch_of(b"x" * 600)).error_code == MESSAGE_TOO_LARGE
+        lambda: (
+            Topic(peer, topic).produce(batch_of(b"x" * 600)).error_code
+            == ErrorCode.MESSAGE_TOO_LARGE
+        )
     )
     with Peer(broker.host, broker.port) as second, Peer(broker.host, broker.port) as third:
         described(second, broker.node_id)
@@ -72,7 +75,7 @@ def test_altered_settings_hold_and_are_described(tmp_path: Path) -> None:
     with RunningBroker(tmp_path) as broker:
         with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "topic")
-            assert topic.produce(batch_of(b"x" * 600)).error_code == 0
+            assert topic.produce(batch_of(b"x" * 600)).error_code == ErrorCode.NONE
             alter(peer, ALTERED)
             check(broker, peer, topic.name)
         broker.kill()

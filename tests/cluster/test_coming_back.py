@@ -6,6 +6,7 @@ from pathlib import Path
 from harness.cluster import RunningCluster
 from harness.peer import Topic, batch_of
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 
@@ -15,9 +16,9 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
         cluster.create_topic("events", assignment=[[3, 2, 1]])
         cluster.create_topic("alone", assignment=[[3]])
         with cluster.leader("events").peer(30) as peer:
-            assert Topic(peer, "events").produce(batch_of(b"x")).error_code == 0
+            assert Topic(peer, "events").produce(batch_of(b"x")).error_code == ErrorCode.NONE
         with cluster.leader("alone").peer(30) as peer:
-            assert Topic(peer, "alone").produce(batch_of(b"x")).error_code == 0
+            assert Topic(peer, "alone").produce(batch_of(b"x")).error_code == ErrorCode.NONE
         wiped = cluster[3]
         wiped.kill()
         cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
@@ -39,7 +40,7 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             request = ElectLeadersRequest(
                 election_type=1, topic_partitions=[places], timeout_ms=10_000
             )
-            assert cluster.ask(request, 2).error_code == 0
+            assert cluster.ask(request, 2).error_code == ErrorCode.NONE
             cluster.wait_for_preferred_leaders("alone")
             cluster.wait_for_leaders_to_serve("alone")
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
@@ -53,7 +54,7 @@ def test_a_topic_deleted_meanwhile_is_set_aside(tmp_path: Path) -> None:
         late.kill()
         cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name="events")], timeout_ms=30_000)
-        assert cluster.ask(request, 6).responses[0].error_code == 0
+        assert cluster.ask(request, 6).responses[0].error_code == ErrorCode.NONE
         cluster.start()
         cluster.until("the renamed directory", lambda: any(late.log_dir.glob("events-0*-stray")))
         (left,) = late.log_dir.glob("events-0*")

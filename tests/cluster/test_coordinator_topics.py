@@ -9,6 +9,7 @@ from harness.broker import Software, target
 from harness.cluster import RunningCluster
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_partitions import (
     CreatePartitionsRequest,
     CreatePartitionsTopic,
@@ -16,7 +17,6 @@ from minikafka.protocol.messages.create_partitions import (
 
 GROUPS = [f"group-{number}" for number in range(8)]
 OFFSETS_TOPIC = "__consumer_offsets"
-INVALID_PARTITIONS = 37
 
 
 def consumer_of(cluster: RunningCluster, group: str) -> AbstractContextManager[Consumer]:
@@ -56,7 +56,7 @@ def test_offsets_are_found_while_three_nodes_restart_one_by_one(tmp_path: Path) 
         request = CreatePartitionsRequest(topics=[wanted], timeout_ms=30_000)
         (result,) = cluster.ask(request, 3).results
         if target() is Software.MINIKAFKA:
-            assert result.error_code == INVALID_PARTITIONS
+            assert result.error_code == ErrorCode.INVALID_PARTITIONS
         assert committed(cluster) == list(range(8))
         for node in cluster.nodes:
             cluster.wait_in_sync("orders", OFFSETS_TOPIC)

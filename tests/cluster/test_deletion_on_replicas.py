@@ -23,7 +23,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
         with running[1].peer(30) as peer:
             topic = Topic(peer, "events")
             for _ in range(10):
-                assert topic.produce(batch_of(b"x")).error_code == 0
+                assert topic.produce(batch_of(b"x")).error_code == ErrorCode.NONE
         yield running
 
 
@@ -38,17 +38,17 @@ def delete(cluster: RunningCluster, offset: int, timeout_ms: int) -> tuple[int, 
 
 
 def test_all_replicas_have_deleted_when_it_is_answered(cluster: RunningCluster) -> None:
-    assert delete(cluster, 2, 30_000) == (0, 2)
-    assert delete(cluster, 1, 30_000) == (0, 2)
+    assert delete(cluster, 2, 30_000) == (ErrorCode.NONE, 2)
+    assert delete(cluster, 1, 30_000) == (ErrorCode.NONE, 2)
 
 
 def test_a_replica_that_says_nothing_is_waited_for(cluster: RunningCluster) -> None:
-    assert delete(cluster, 3, 30_000) == (0, 3)
+    assert delete(cluster, 3, 30_000) == (ErrorCode.NONE, 3)
     cluster[3].pause()
     try:
         assert delete(cluster, 5, 1500) == (ErrorCode.REQUEST_TIMED_OUT, 3)
     finally:
         cluster[3].resume()
     # The leader has deleted the records despite the timeout.
-    assert delete(cluster, 4, 30_000) == (0, 5)
-    assert delete(cluster, -1, 30_000) == (0, 10)
+    assert delete(cluster, 4, 30_000) == (ErrorCode.NONE, 5)
+    assert delete(cluster, -1, 30_000) == (ErrorCode.NONE, 10)

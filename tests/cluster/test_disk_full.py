@@ -19,8 +19,6 @@ from harness.waiting import TIMEOUT_S, wait_until
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
-STORAGE_ERROR = 56
-NOT_LEADER_OR_FOLLOWER = 6
 BATCH_BYTES = 50_000
 
 pytestmark = pytest.mark.skipif(
@@ -53,7 +51,7 @@ def produce_until_full(topic: Topic, batch: bytes) -> int:
     for count in range(1000):
         answer = topic.produce(batch)
         if answer.error_code:
-            assert answer.error_code == STORAGE_ERROR
+            assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
     raise AssertionError("it never got full")
@@ -63,7 +61,7 @@ def values_of(topic: Topic, end_offset: int) -> list[bytes | None]:
     values: list[bytes | None] = []
     while len(values) < end_offset:
         answer = topic.fetch(len(values))
-        assert answer.error_code == 0
+        assert answer.error_code == ErrorCode.NONE
         assert answer.high_watermark == end_offset
         values += [record.value for record in records_of(_whole(answer.records))]
     return values
@@ -83,20 +81,20 @@ def test_produce_is_refused_while_there_is_no_room(
     assert taken >= 5
     expected = [record.value for record in records_of(batch)] * taken
     for version in (7, 12):
-        assert topic.produce(batch, version).error_code == STORAGE_ERROR
+        assert topic.produce(batch, version).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     # Reads continue, and the checkpoints that fail meanwhile do no harm.
     for _ in range(5):
         assert values_of(topic, taken) == expected
         time.sleep(0.1)
     disk.empty()
-    wait_until(lambda: topic.produce(batch_of(b"again")).error_code == 0)
+    wait_until(lambda: topic.produce(batch_of(b"again")).error_code == ErrorCode.NONE)
     wait_until(lambda: " has room again" in broker.output_file.read_text())
     broker.kill()
     broker.start()
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
         answer = produce_when_served(topic, batch_of(b"restarted"))
-        assert answer.error_code == 0
+        assert answer.error_code == ErrorCode.NONE
         assert answer.base_offset == taken + 1
         assert values_of(topic, taken + 2)[:taken] == expected
     log = broker.output_file.read_text()
@@ -107,7 +105,7 @@ def test_produce_is_refused_while_there_is_no_room(
 
 def produce_when_served(topic: Topic, batch: bytes) -> Any:
     """Produce, repeating the request until the broker knows and leads the partition."""
-    not_yet = (NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    not_yet = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     return wait_until(lambda: topic.produce(batch), lambda answer: answer.error_code not in not_yet)
 
 
@@ -151,9 +149,9 @@ def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
     peer.call(_creation("late"), 7)
     topic = Topic(peer, "late")
     answer = produce_when_served(topic, batch_of(b"x"))
-    assert answer.error_code == STORAGE_ERROR
+    assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
     disk.empty()
-    wait_until(lambda: topic.produce(batch_of(b"y")).error_code == 0)
+    wait_until(lambda: topic.produce(batch_of(b"y")).error_code == ErrorCode.NONE)
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"y"]
 
 
@@ -162,19 +160,19 @@ def test_metadata_without_room_is_refused_until_there_is(tmp_path: Path, disk: S
     with RunningBroker(tmp_path / "broker", settings) as broker:
         with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "early")
-            assert topic.produce(batch_of(b"x")).error_code == 0
+            assert topic.produce(batch_of(b"x")).error_code == ErrorCode.NONE
             disk.fill()
             (refused,) = peer.call(_creation("late"), 7).topics
-            assert refused.error_code == STORAGE_ERROR
+            assert refused.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert "no room for the metadata log" in refused.error_message
             assert records_of(topic.fetch(0).records)[0].value == b"x"
             disk.empty()
             (created,) = peer.call(_creation("late"), 7).topics
-            assert created.error_code == 0
+            assert created.error_code == ErrorCode.NONE
         assert broker.stop() == 0
         broker.start()
         with Peer(broker.host, broker.port) as peer:
-            assert peer.describe_topic("late").error_code == 0
+            assert peer.describe_topic("late").error_code == ErrorCode.NONE
 
 
 def _creation(name: str) -> CreateTopicsRequest:

@@ -16,6 +16,7 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
 from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -29,7 +30,6 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
-NONE, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, STORAGE_ERROR = 0, 5, 6, 56
 NO_LEADER = -1
 NAMES = ("one", "two", "three")
 
@@ -85,7 +85,7 @@ def test_partitions_go_where_the_fewest_are(broker: RunningBroker, peer: Peer) -
     assert counts == dict.fromkeys(NAMES, 2)
     answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
     assert {Path(result.log_dir).name: result.error_code for result in answer.results} == (
-        dict.fromkeys(NAMES, NONE)
+        dict.fromkeys(NAMES, ErrorCode.NONE)
     )
 
 
@@ -97,28 +97,31 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
     kept = sorted(set(range(6)) - set(lost))
     assert len(lost) == 2
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     fail(broker, "two")
     wait_until(lambda: led(peer, topic) == kept)
     for index, partition in described(peer, topic).items():
         if index in lost:
-            assert partition.error_code == LEADER_NOT_AVAILABLE
+            assert partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE
             assert (partition.isr_nodes, partition.offline_replicas) == ([], [0])
         else:
-            assert partition.error_code == NONE
+            assert partition.error_code == ErrorCode.NONE
             assert (partition.isr_nodes, partition.offline_replicas) == ([0], [])
     for index in lost:
-        assert topic.produce(batch_of(b"after"), partition=index).error_code == STORAGE_ERROR
-        assert topic.fetch(0, partition=index).error_code == STORAGE_ERROR
+        assert (
+            topic.produce(batch_of(b"after"), partition=index).error_code
+            == ErrorCode.KAFKA_STORAGE_ERROR
+        )
+        assert topic.fetch(0, partition=index).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     for index in kept:
         assert topic.produce(batch_of(b"after"), partition=index).base_offset == 1
         values = [record.value for record in records_of(topic.fetch(0, partition=index).records)]
         assert values == [b"before", b"after"]
     answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
     assert {Path(result.log_dir).name: result.error_code for result in answer.results} == {
-        "one": NONE,
-        "two": STORAGE_ERROR,
-        "three": NONE,
+        "one": ErrorCode.NONE,
+        "two": ErrorCode.KAFKA_STORAGE_ERROR,
+        "three": ErrorCode.NONE,
     }
     # New partitions go to the remaining directories.
     later = Topic.create(peer, "later", 4)
@@ -138,7 +141,7 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
 def fetch_when_served(topic: Topic, offset: int, partition: int = 0) -> Any:
     return wait_until(
         lambda: topic.fetch(offset, partition=partition),
-        lambda answer: answer.error_code != NOT_LEADER_OR_FOLLOWER,
+        lambda answer: answer.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER,
     )
 
 
@@ -159,7 +162,7 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
     topic = Topic.create(peer, "spread", 6)
     lost = partitions_in(broker, "two", topic)
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     broker.stop()
     mounted, disk = broker.directory / "two", broker.directory / "disk"
     mounted.rename(disk)
@@ -172,7 +175,7 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
             later = Topic.create(again, f"later-{start}", 4)
             assert partitions_in(broker, "two", later) == []
             for index in range(4):
-                assert later.produce(batch_of(b"new"), partition=index).error_code == NONE
+                assert later.produce(batch_of(b"new"), partition=index).error_code == ErrorCode.NONE
         broker.stop()
         assert not mounted.exists() or not list(mounted.iterdir())
     if mounted.exists():
@@ -211,7 +214,7 @@ def test_a_replica_moves_while_it_is_written_to(broker: RunningBroker, peer: Pee
     target = next(name for name in NAMES if name != home)
     payload = b"x" * 200_000
     for _ in range(50):
-        assert topic.produce(batch_of(payload)).error_code == NONE
+        assert topic.produce(batch_of(payload)).error_code == ErrorCode.NONE
     wanted = AlterReplicaLogDirTopic(name="moving", partitions=[0])
     path = str(broker.directory / target)
     request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=path, topics=[wanted])])
@@ -221,7 +224,7 @@ def test_a_replica_moves_while_it_is_written_to(broker: RunningBroker, peer: Pee
     peer.send(DescribeLogDirsRequest(topics=None), 4)
     peer.send(topic.produce_request({0: batch_of(b"meanwhile")}), 12)
     os.kill(broker.pid, signal.SIGCONT)
-    assert peer.receive().results[0].partitions[0].error_code == NONE
+    assert peer.receive().results[0].partitions[0].error_code == ErrorCode.NONE
     assert (target, True) in replicas_in(peer.receive(), topic)
     assert peer.receive().responses[0].partition_responses[0].base_offset == 50
     written = 51
@@ -262,7 +265,7 @@ def cordon(peer: Peer, paths: str) -> None:
     config = AlterableConfig(name="cordoned.log.dirs", config_operation=0, value=paths)
     resource = AlterConfigsResource(resource_type=4, resource_name="0", configs=[config])
     (answer,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-    assert answer.error_code == NONE, answer
+    assert answer.error_code == ErrorCode.NONE, answer
 
 
 def cordoned(peer: Peer) -> list[str]:
@@ -276,7 +279,7 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     topic = Topic.create(peer, "spread", 6)
     lost = partitions_in(broker, "three", topic)
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     broker.stop()
     meta = broker.directory / "three" / "meta.properties"
     meta.rename(meta.with_name("kept"))
@@ -287,7 +290,7 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
         topic.peer = again
         for index in lost:
             answer = topic.produce(batch_of(b"after"), partition=index)
-            assert answer.error_code == NOT_LEADER_OR_FOLLOWER
+            assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     broker.stop()
     meta.rmdir()
     meta.with_name("kept").rename(meta)

@@ -9,13 +9,13 @@ from harness.clients import CODECS, PYTHON_CLIENTS, Keyed, by_partition
 from harness.peer import Peer, Topic, batch_of, records_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
 
-OFFSET_OUT_OF_RANGE = 1
 TOPIC = "kept"
 
 
@@ -88,7 +88,7 @@ def test_a_deleted_topic_stays_deleted(own_broker: RunningBroker) -> None:
     own_broker.kill()
     own_broker.start()
     with own_broker.connect() as wire:
-        assert wire.describe_topic("gone").error_code == 3
+        assert wire.describe_topic("gone").error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         assert sorted(wire.describe_topic(TOPIC).leaders) == [0, 1, 2]
         wire.create_topic("gone")
         assert wire.end_offset("gone") == 0
@@ -117,17 +117,17 @@ def test_deleted_records_stay_deleted_after_a_kill(own_broker: RunningBroker) ->
     with Peer(own_broker.host, own_broker.port, timeout_s=60) as peer:
         topic = Topic.create(peer, TOPIC)
         for number in range(5):
-            assert topic.produce(batch_of(b"%d" % number)).error_code == 0
+            assert topic.produce(batch_of(b"%d" % number)).error_code == ErrorCode.NONE
         wanted = DeleteRecordsPartition(partition_index=0, offset=3)
         request = DeleteRecordsRequest(
             topics=[DeleteRecordsTopic(name=TOPIC, partitions=[wanted])], timeout_ms=30_000
         )
         (answer,) = peer.call(request, 2).topics[0].partitions
-        assert (answer.error_code, answer.low_watermark) == (0, 3)
+        assert (answer.error_code, answer.low_watermark) == (ErrorCode.NONE, 3)
     own_broker.kill()
     own_broker.start()
     with Peer(own_broker.host, own_broker.port, timeout_s=60) as peer:
         topic.peer = peer
         assert peer.end_offset(TOPIC) == 5
-        assert topic.fetch(2).error_code == OFFSET_OUT_OF_RANGE
+        assert topic.fetch(2).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
         assert [record.value for record in records_of(topic.fetch(3).records)] == [b"3", b"4"]

@@ -6,6 +6,7 @@ from pathlib import Path
 from harness.cluster import RunningCluster
 from harness.peer import Topic, batch_of
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -30,7 +31,7 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
         with cluster[1].peer(30) as peer:
             topic = Topic(peer, "moved")
             for _ in range(CHUNKS):
-                assert topic.produce(batch_of(b"x" * CHUNK)).error_code == 0
+                assert topic.produce(batch_of(b"x" * CHUNK)).error_code == ErrorCode.NONE
             # At first the move is so slow that it cannot finish while the test checks the ISR.
             set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", 1000)
             replicas = "leader.replication.throttled.replicas"
@@ -43,7 +44,7 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
             cluster.ask(AlterPartitionReassignmentsRequest(topics=[move], timeout_ms=10_000), 0)
             cluster.wait_for_partitions("the move", ["moved"], lambda each: 3 in each.replica_nodes)
             # Replicas that are in sync are not throttled.
-            assert topic.produce(batch_of(b"beside")).error_code == 0
+            assert topic.produce(batch_of(b"beside")).error_code == ErrorCode.NONE
             assert cluster.partition("moved").isr_nodes == [1, 2]
             set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
             cluster.wait_in_sync("moved", count=3)
@@ -59,4 +60,4 @@ def set_config(cluster: RunningCluster, kind: int, name: str, key: str, value: o
         configs=[AlterableConfig(name=key, config_operation=0, value=str(value))],
     )
     (answer,) = cluster.ask(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-    assert answer.error_code == 0, answer
+    assert answer.error_code == ErrorCode.NONE, answer

@@ -11,6 +11,7 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
 from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 
 TRANSACTION_TIMEOUT_MS = 300_000  # Tests run commands while a transaction is open.
@@ -230,7 +231,7 @@ def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) 
         producer(own_broker, "culprit")
         request = InitProducerIdRequest(transactional_id="culprit", transaction_timeout_ms=1000)
         found = peer.call(request, 4)
-        assert found.error_code == 0
+        assert found.error_code == ErrorCode.NONE
         batch = batch_of(
             b"late",
             producer_id=found.producer_id,
@@ -240,7 +241,7 @@ def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) 
         )
         wait_until(
             lambda: topic.produce(batch, 11, transactional_id="culprit"),
-            lambda written: written.error_code == 0,
+            lambda written: written.error_code == ErrorCode.NONE,
             what="the leader to accept the batch without verifying the transaction",
         )
     (hanging,) = tools.json("transactions", "find-hanging", "--longer-than", "0")

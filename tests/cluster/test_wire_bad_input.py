@@ -22,6 +22,7 @@ from long_runs.robustness import process
 from long_runs.robustness.logins import LoginStorm, broker_with_sasl
 from long_runs.robustness.trial import Trial, serve_normally
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 
@@ -112,8 +113,8 @@ def test_connection_with_half_a_request_is_closed_when_idle(tmp_path: Path) -> N
         with Peer(broker.host, broker.port) as peer:
             peer.send(fetch, 12)
             peer.send(topic.produce_request({0: batch_of(b"x")}), 12)
-            assert peer.receive().responses[0].partitions[0].error_code == 0
-            assert peer.receive().responses[0].partition_responses[0].error_code == 0
+            assert peer.receive().responses[0].partitions[0].error_code == ErrorCode.NONE
+            assert peer.receive().responses[0].partition_responses[0].error_code == ErrorCode.NONE
 
 
 def test_announcing_a_large_request_costs_nothing_near_it(warm_broker: RunningBroker) -> None:
@@ -137,7 +138,7 @@ def test_a_consumer_that_does_not_drain_costs_little(tmp_path: Path, send_path: 
             topic = Topic.create(peer, "large")
             batch = batch_of_size(MIB)
             for _ in range(40):
-                assert topic.produce(batch).error_code == 0
+                assert topic.produce(batch).error_code == ErrorCode.NONE
         before = rss(broker)
         request = fetch_request(topic.fetch_topic({0: 0}, partition_max_bytes=40 * MIB))
         with contextlib.ExitStack() as stack:

@@ -13,6 +13,7 @@ from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic, batch_of, batch_of_size, batches_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -32,7 +33,6 @@ SET, DELETE = 0, 1
 EARLIEST = -2
 MIB = 1 << 20
 HOUR_MS = 3_600_000
-NONE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD = 0, 10, 32, 87
 
 
 @pytest.fixture(scope="module")
@@ -59,7 +59,7 @@ def alter(peer: Peer, kind: int, name: str, configs: dict[str, str | None]) -> N
     resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=changes)
     request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
     (answer,) = peer.call(request, 1).responses
-    assert answer.error_code == NONE, answer.error_message
+    assert answer.error_code == ErrorCode.NONE, answer.error_message
 
 
 def set_topic(topic: Topic, **configs: str | None) -> None:
@@ -70,7 +70,7 @@ def set_topic(topic: Topic, **configs: str | None) -> None:
 def last_batch(topic: Topic, batch: bytes) -> Any:
     """Produce a batch, and return the header of the stored batch."""
     answer = topic.produce(batch)
-    assert answer.error_code == NONE, answer
+    assert answer.error_code == ErrorCode.NONE, answer
     (stored,) = batches_of(topic.fetch(answer.base_offset).records)
     return read_header(stored)
 
@@ -158,13 +158,13 @@ def test_timestamp_bounds(topic: Topic) -> None:
     now_ms = int(time.time() * 1000)
     late = batch_of(b"x", timestamp=now_ms - HOUR_MS)
     early = batch_of(b"x", timestamp=now_ms + HOUR_MS // 2)
-    assert topic.produce(late).error_code == topic.produce(early).error_code == NONE
+    assert topic.produce(late).error_code == topic.produce(early).error_code == ErrorCode.NONE
     set_topic(topic, message_timestamp_before_max_ms="60000")
-    wait_until(lambda: topic.produce(late).error_code == INVALID_TIMESTAMP)
-    assert topic.produce(early).error_code == NONE
+    wait_until(lambda: topic.produce(late).error_code == ErrorCode.INVALID_TIMESTAMP)
+    assert topic.produce(early).error_code == ErrorCode.NONE
     set_topic(topic, message_timestamp_before_max_ms=None, message_timestamp_after_max_ms="60000")
-    wait_until(lambda: topic.produce(early).error_code == INVALID_TIMESTAMP)
-    assert topic.produce(late).error_code == NONE
+    wait_until(lambda: topic.produce(early).error_code == ErrorCode.INVALID_TIMESTAMP)
+    assert topic.produce(late).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
@@ -176,31 +176,31 @@ def test_size_of_a_batch(topic: Topic, key: str) -> None:
             alter(topic.peer, BROKER, "", {"message.max.bytes": value})
 
     batch = batch_of_size(2_001)
-    assert topic.produce(batch).error_code == NONE
+    assert topic.produce(batch).error_code == ErrorCode.NONE
     set_to("2000")
     try:
-        wait_until(lambda: topic.produce(batch).error_code == MESSAGE_TOO_LARGE)
-        assert topic.produce(batch_of_size(2_000)).error_code == NONE
+        wait_until(lambda: topic.produce(batch).error_code == ErrorCode.MESSAGE_TOO_LARGE)
+        assert topic.produce(batch_of_size(2_000)).error_code == ErrorCode.NONE
     finally:
         set_to(None)
-    wait_until(lambda: topic.produce(batch).error_code == NONE)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
 def test_keys_that_a_compacted_topic_wants(topic: Topic) -> None:
-    assert topic.produce(batch_of(b"no key")).error_code == NONE
+    assert topic.produce(batch_of(b"no key")).error_code == ErrorCode.NONE
     set_topic(topic, cleanup_policy="compact")
-    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == INVALID_RECORD)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == ErrorCode.INVALID_RECORD)
     keyed = build_batch([(NOW_MS, b"key", b"value", [])])
-    assert topic.produce(keyed).error_code == NONE
+    assert topic.produce(keyed).error_code == ErrorCode.NONE
     set_topic(topic, cleanup_policy=None)
-    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == NONE)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == ErrorCode.NONE)
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
 def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> None:
     batch = batch_of_size(400_000)
     for _ in range(3):
-        assert topic.produce(batch).error_code == NONE
+        assert topic.produce(batch).error_code == ErrorCode.NONE
     assert segments(broker, topic) == [0]
 
     def set_to(value: str | None) -> None:
@@ -212,7 +212,10 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
     set_to(str(MIB))
     try:
         wait_until(
-            lambda: topic.produce(batch).error_code == NONE and len(segments(broker, topic)) > 1
+            lambda: (
+                topic.produce(batch).error_code == ErrorCode.NONE
+                and len(segments(broker, topic)) > 1
+            )
         )
         begun = segments(broker, topic)[-1]
         while topic.produce(batch).base_offset < begun + 2:
@@ -225,12 +228,15 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
 def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
     for seconds in range(3):
         made = batch_of(b"x", timestamp=NOW_MS + 1000 * seconds)
-        assert topic.produce(made).error_code == NONE
+        assert topic.produce(made).error_code == ErrorCode.NONE
     assert segments(broker, topic) == [0]
     set_topic(topic, segment_ms="500")
     later = (batch_of(b"x", timestamp=NOW_MS + 5000 + 1000 * n) for n in range(1000))
     wait_until(
-        lambda: topic.produce(next(later)).error_code == NONE and len(segments(broker, topic)) > 1
+        lambda: (
+            topic.produce(next(later)).error_code == ErrorCode.NONE
+            and len(segments(broker, topic)) > 1
+        )
     )
 
 
@@ -238,7 +244,9 @@ def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
 def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
     set_topic(topic, segment_bytes=str(MIB), file_delete_delay_ms="0")
     old = batch_of_size(600_000, timestamp=NOW_MS - 2 * HOUR_MS)
-    wait_until(lambda: topic.produce(old).error_code == NONE and len(segments(broker, topic)) > 3)
+    wait_until(
+        lambda: topic.produce(old).error_code == ErrorCode.NONE and len(segments(broker, topic)) > 3
+    )
     assert earliest(topic) == 0
     value = str(MIB) if config == "retention.bytes" else str(HOUR_MS)
     alter(topic.peer, TOPIC, topic.name, {config: value})
@@ -251,7 +259,7 @@ def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
     other = Topic.create(topic.peer, "kept", 1, {"retention.ms": "-1"})
     old = batch_of(b"x", timestamp=NOW_MS - 2 * HOUR_MS)
     for each in (topic, other):
-        assert each.produce(old).error_code == NONE
+        assert each.produce(old).error_code == ErrorCode.NONE
     alter(topic.peer, BROKER, "", {"log.retention.ms": str(HOUR_MS)})
     try:
         wait_until(lambda: earliest(topic) == 1)

@@ -14,7 +14,8 @@ from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
 from harness.waiting import TIMEOUT_S
 
-STORAGE_ERROR = 56
+from minikafka.protocol.errors import ErrorCode
+
 LIMIT_BYTES = 300_000
 
 pytestmark = [
@@ -54,7 +55,7 @@ def fill(topic: Topic, partition: int) -> int:
     for count in range(20):
         answer = topic.produce(batch, partition=partition, acks=1)
         if answer.error_code:
-            assert answer.error_code == STORAGE_ERROR
+            assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
     raise AssertionError("it never failed")
@@ -70,8 +71,8 @@ def test_one_directory_fails_and_the_other_goes_on(
     # Requests that bypass the fast path, and fetches, get the same error.
     for version, options in ((13, {"acks": -1}), (12, {"transactional_id": "t"})):
         answer = topic.produce(batch_of(b"x"), version, partition=failing, **options)
-        assert answer.error_code == STORAGE_ERROR
-    assert topic.fetch(0, partition=failing).error_code == STORAGE_ERROR
+        assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert topic.fetch(0, partition=failing).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert topic.produce(batch_of(b"after"), partition=sound).base_offset == 1
     read = [record.value for record in records_of(topic.fetch(0, partition=sound).records)]
     assert read == [b"before", b"after"]
@@ -107,4 +108,4 @@ def test_what_was_acknowledged_before_is_there_afterwards(
         topic.peer = again
         again.end_offset(topic.name, failing)  # This waits until the broker leads the partition.
         answer = topic.produce(batch_of(b"again"), partition=failing)
-        assert (answer.error_code, answer.base_offset) == (0, count)
+        assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, count)

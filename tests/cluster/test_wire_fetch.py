@@ -20,6 +20,7 @@ from harness.peer import (
 )
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -30,8 +31,6 @@ from minikafka.records.batch import INT16, read_header
 from minikafka.records.compression import Codec
 
 BATCH_BYTES = 3151
-UNKNOWN_TOPIC = 3
-UNKNOWN_ID = 100
 TICK_S = 0.001
 """A wait may end this much early, because the broker's clock counts whole milliseconds."""
 
@@ -121,7 +120,7 @@ def test_what_is_too_large_for_one_piece_comes_whole(topic: Topic) -> None:
 
 def test_at_the_end_there_is_nothing_but_offsets(topic: Topic) -> None:
     answer = topic.fetch(10)
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     assert len(answer.records) == 0
     assert answer.records is not None
     assert (answer.high_watermark, answer.last_stable_offset, answer.log_start_offset) == (
@@ -160,7 +159,7 @@ def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: i
 def test_an_offset_out_of_range_tells_no_offsets(topic: Topic, version: int, offset: int) -> None:
     # An error is returned without waiting.
     answer = topic.fetch(offset, version, max_wait_ms=60_000)
-    assert answer.error_code == 1
+    assert answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
     assert (answer.high_watermark, answer.last_stable_offset) == (-1, -1)
     assert answer.log_start_offset == -1
     assert len(answer.records) == 0
@@ -169,9 +168,9 @@ def test_an_offset_out_of_range_tells_no_offsets(topic: Topic, version: int, off
 
 def test_an_offset_below_the_log_start_is_out_of_range(topic: Topic) -> None:
     delete_records(topic, 4)
-    assert topic.fetch(3).error_code == 1
+    assert topic.fetch(3).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
     answer = topic.fetch(4)
-    assert (answer.error_code, answer.log_start_offset) == (0, 4)
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.NONE, 4)
     assert batches_of(answer.records)[0][:8] == bytes([0, 0, 0, 0, 0, 0, 0, 4])
 
 
@@ -179,7 +178,7 @@ def test_deleting_within_a_batch_still_brings_the_whole_batch(peer: Peer) -> Non
     topic = Topic.create(peer, f"fetch-{uuid.uuid4()}")
     topic.produce(batch_of(b"a", b"b", b"c"))
     delete_records(topic, 2)
-    assert topic.fetch(1).error_code == 1
+    assert topic.fetch(1).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
     answer = topic.fetch(2)
     assert records_of(answer.records)[0].offset == 0
     assert answer.log_start_offset == 2
@@ -191,7 +190,7 @@ def delete_records(topic: Topic, offset: int) -> None:
         topics=[DeleteRecordsTopic(name=topic.name, partitions=[partition])], timeout_ms=5000
     )
     (answered,) = topic.peer.call(request, 2).topics
-    assert answered.partitions[0].error_code == 0
+    assert answered.partitions[0].error_code == ErrorCode.NONE
     assert answered.partitions[0].low_watermark == offset
 
 
@@ -200,14 +199,14 @@ def test_unknown_topics_ids_and_partitions(topic: Topic, isolation: int) -> None
     unknown = Topic(topic.peer, f"unknown-{uuid.uuid4()}", uuid.UUID(int=9 << 64))
     unnamed = Topic(topic.peer, "", uuid.UUID(int=0))
     for version, asked, partition, code in (
-        (4, unknown, 0, UNKNOWN_TOPIC),
-        (12, unknown, 0, UNKNOWN_TOPIC),
-        (12, unnamed, 0, UNKNOWN_TOPIC),
-        (13, unknown, 0, UNKNOWN_ID),
-        (18, unnamed, 0, UNKNOWN_ID),
-        (12, topic, 99, UNKNOWN_TOPIC),
-        (13, topic, 99, UNKNOWN_TOPIC),
-        (12, topic, -1, UNKNOWN_TOPIC),
+        (4, unknown, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (12, unknown, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (12, unnamed, 0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (13, unknown, 0, ErrorCode.UNKNOWN_TOPIC_ID),
+        (18, unnamed, 0, ErrorCode.UNKNOWN_TOPIC_ID),
+        (12, topic, 99, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (13, topic, 99, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (12, topic, -1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ):
         answer = asked.fetch(
             0, version, partition=partition, isolation_level=isolation, max_wait_ms=60_000
@@ -218,29 +217,42 @@ def test_unknown_topics_ids_and_partitions(topic: Topic, isolation: int) -> None
         assert answer.aborted_transactions == []
 
 
-@pytest.mark.parametrize(("epoch", "code"), [(-1, 0), (0, 0), (1, 75), (7, 75), (-2, 0)])
+@pytest.mark.parametrize(
+    ("epoch", "code"),
+    [
+        (-1, ErrorCode.NONE),
+        (0, ErrorCode.NONE),
+        (1, ErrorCode.UNKNOWN_LEADER_EPOCH),
+        (7, ErrorCode.UNKNOWN_LEADER_EPOCH),
+        (-2, ErrorCode.NONE),
+    ],
+)
 def test_the_clients_leader_epoch_is_checked(topic: Topic, epoch: int, code: int) -> None:
     for version in (9, 12, 13):
         answer = topic.fetch(0, version, current_leader_epoch=epoch, max_wait_ms=60_000)
         assert answer.error_code == code
-        assert bool(answer.records) == (code == 0)
+        assert bool(answer.records) == (code == ErrorCode.NONE)
 
 
 @pytest.mark.parametrize("version", [12, 13, 18])
 def test_a_fetched_epoch_is_compared(topic: Topic, version: int) -> None:
     """This log has only epoch 0, which ends at offset 10 (KIP-595)."""
     agrees = topic.fetch(5, version, last_fetched_epoch=0)
-    assert (agrees.error_code, bool(agrees.records)) == (0, True)
+    assert (agrees.error_code, bool(agrees.records)) == (ErrorCode.NONE, True)
     beyond = topic.fetch(15, version, last_fetched_epoch=0, max_wait_ms=60_000)
-    assert (beyond.error_code, len(beyond.records), beyond.high_watermark) == (0, 0, 10)
+    assert (beyond.error_code, len(beyond.records), beyond.high_watermark) == (
+        ErrorCode.NONE,
+        0,
+        10,
+    )
     assert (beyond.diverging_epoch.epoch, beyond.diverging_epoch.end_offset) == (0, 10)
     never_had = topic.fetch(5, version, last_fetched_epoch=5)
-    assert never_had.error_code == 1
+    assert never_had.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
 def test_a_deleted_offset_is_out_of_range_whatever_epoch_it_had(topic: Topic) -> None:
     delete_records(topic, 4)
-    assert topic.fetch(3, last_fetched_epoch=0).error_code == 1
+    assert topic.fetch(3, last_fetched_epoch=0).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
 @pytest.mark.parametrize("replica_id", [0, 1, 99])
@@ -254,12 +266,12 @@ def test_a_fetching_replica_must_be_another_one_of_the_partition(
     else:
         request.replica_id = replica_id
     response = topic.peer.call(request, version)
-    assert response.error_code == 0
+    assert response.error_code == ErrorCode.NONE
     (partition,) = response.responses[0].partitions
-    assert (partition.error_code, len(partition.records)) == (6, 0)
+    assert (partition.error_code, len(partition.records)) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, 0)
     request.topics = [topic.fetch_topic({0: 0}, version, current_leader_epoch=0)]
     (partition,) = topic.peer.call(request, version).responses[0].partitions
-    assert (partition.error_code, len(partition.records)) == (75, 0)
+    assert (partition.error_code, len(partition.records)) == (ErrorCode.UNKNOWN_LEADER_EPOCH, 0)
 
 
 def test_of_two_mentions_of_a_partition_the_last_counts(topic: Topic) -> None:
@@ -280,9 +292,11 @@ def test_an_unknown_isolation_is_an_unknown_error(
 ) -> None:
     request = fetch_request(topic.fetch_topic({0: 0}, version), isolation_level=isolation)
     response = topic.peer.call(request, version)
-    assert response.error_code == (-1 if version >= 7 else 0)
+    assert response.error_code == (
+        ErrorCode.UNKNOWN_SERVER_ERROR if version >= 7 else ErrorCode.NONE
+    )
     codes = [p.error_code for answered in response.responses for p in answered.partitions]
-    assert codes == ([-1] if version < 13 else [])
+    assert codes == ([ErrorCode.UNKNOWN_SERVER_ERROR] if version < 13 else [])
 
 
 @pytest.mark.parametrize("version", [4, 9, 10])
@@ -292,7 +306,7 @@ def test_zstd_is_served_in_every_version(peer: Peer, version: int, configs: dict
     topic = Topic.create(peer, f"zstd-{uuid.uuid4()}", 1, configs)
     topic.produce(batch_of(b"x" * 500, codec=Codec.ZSTD))
     answer = topic.fetch(0, version)
-    assert answer.error_code == 0
+    assert answer.error_code == ErrorCode.NONE
     assert [record.value for record in records_of(answer.records)] == [b"x" * 500]
 
 
@@ -347,7 +361,7 @@ def test_an_error_found_while_reading_does_not_wait(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 10, 1: 99})
     (answered,) = topic.peer.call(fetch_request(wanted, max_wait_ms=60_000), 12).responses
     codes = {p.partition_index: p.error_code for p in answered.partitions}
-    assert codes == {0: 0, 1: 1}
+    assert codes == {0: ErrorCode.NONE, 1: ErrorCode.OFFSET_OUT_OF_RANGE}
 
 
 def test_what_is_not_known_comes_behind_what_is(topic: Topic) -> None:

@@ -12,11 +12,10 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request
 
+from minikafka.protocol.errors import ErrorCode
+
 BATCH_BYTES = 3151
 MAX_EPOCH = 2**31 - 1
-NOT_FOUND = 70
-WRONG_EPOCH = 71
-MIXED = 106
 VERSIONS = [7, 12, 13, 18]
 
 
@@ -38,7 +37,7 @@ class Session:
         self.epoch = 1
         wanted = [topic.fetch_topic(offsets, version)] if offsets else []
         response = topic.peer.call(fetch_request(*wanted, session_epoch=0), version)
-        assert response.error_code == 0
+        assert response.error_code == ErrorCode.NONE
         self.id = response.session_id
         self.first = answered(response)
 
@@ -58,7 +57,7 @@ class Session:
         byte count.
         """
         response = self.ask(offsets, **options)
-        assert (response.error_code, response.session_id) == (0, self.id)
+        assert (response.error_code, response.session_id) == (ErrorCode.NONE, self.id)
         return answered(response)
 
 
@@ -70,9 +69,11 @@ def answered(response: Any) -> dict[int, tuple[int, int]]:
     }
 
 
-DATA = (0, BATCH_BYTES)
-TWICE = (0, 2 * BATCH_BYTES)
-NOTHING = (0, 0)
+DATA = (ErrorCode.NONE, BATCH_BYTES)
+TWICE = (ErrorCode.NONE, 2 * BATCH_BYTES)
+NOTHING = (ErrorCode.NONE, 0)
+OUT_OF_RANGE = (ErrorCode.OFFSET_OUT_OF_RANGE, 0)
+UNKNOWN = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0)
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -101,7 +102,7 @@ def test_a_new_high_watermark_alone_is_told_once(topic: Topic) -> None:
     topic.produce(batch_of(b"x"))
     response = session.ask({0: 3})
     (partition,) = response.responses[0].partitions
-    assert (partition.high_watermark, len(partition.records)) == (3, 0)
+    assert (partition.high_watermark, len(partition.records)) == UNKNOWN
     assert session.fetch() == {}
 
 
@@ -123,8 +124,8 @@ def test_a_partition_both_named_and_forgotten_is_forgotten(topic: Topic) -> None
 def test_a_session_without_partitions_ends(topic: Topic, version: int) -> None:
     session = Session(topic, {0: 0}, version)
     response = session.ask(forget=(0,), max_wait_ms=60_000)
-    assert (response.error_code, response.session_id, response.responses) == (0, 0, [])
-    assert session.ask().error_code == NOT_FOUND
+    assert (response.error_code, response.session_id, response.responses) == (ErrorCode.NONE, 0, [])
+    assert session.ask().error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_a_session_that_becomes_empty_still_fetches_what_the_request_names(topic: Topic) -> None:
@@ -157,17 +158,19 @@ def test_partitions_with_data_take_turns(topic: Topic) -> None:
 def test_what_did_not_fit_is_told_as_soon_as_it_fits(topic: Topic) -> None:
     session = Session(topic, {0: 0, 1: 0})
     # The second partition's batch does not fit into this response, so the next must have it.
-    assert session.fetch(max_bytes=BATCH_BYTES + 100)[0] == (0, BATCH_BYTES + 100)
-    assert session.fetch({0: 2}, max_bytes=BATCH_BYTES + 100) == {1: (0, BATCH_BYTES + 100)}
+    assert session.fetch(max_bytes=BATCH_BYTES + 100)[0] == (ErrorCode.NONE, BATCH_BYTES + 100)
+    assert session.fetch({0: 2}, max_bytes=BATCH_BYTES + 100) == {
+        1: (ErrorCode.NONE, BATCH_BYTES + 100)
+    }
 
 
 def test_a_larger_limit_is_obeyed(topic: Topic) -> None:
     session = Session(topic, {0: 0})
     wanted = topic.fetch_topic({0: 0}, partition_max_bytes=4000)
     request = fetch_request(wanted, session_id=session.id, session_epoch=1)
-    assert answered(topic.peer.call(request, 12)) == {0: (0, 4000)}
+    assert answered(topic.peer.call(request, 12)) == {0: (ErrorCode.NONE, 4000)}
     session.epoch = 2
-    assert session.fetch() == {0: (0, 4000)}
+    assert session.fetch() == {0: (ErrorCode.NONE, 4000)}
 
 
 # --- partition errors
@@ -176,19 +179,19 @@ def test_a_larger_limit_is_obeyed(topic: Topic) -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_errors_are_told_until_they_are_forgotten(topic: Topic, version: int) -> None:
     session = Session(topic, {0: 2, 1: 99, 77: 0}, version)
-    assert session.first == {0: NOTHING, 1: (1, 0), 77: (3, 0)}
+    assert session.first == {0: NOTHING, 1: OUT_OF_RANGE, 77: UNKNOWN}
     for _ in range(2):
-        assert session.fetch(max_wait_ms=60_000) == {1: (1, 0), 77: (3, 0)}
-    assert session.fetch({1: 2}) == {1: NOTHING, 77: (3, 0)}
+        assert session.fetch(max_wait_ms=60_000) == {1: OUT_OF_RANGE, 77: UNKNOWN}
+    assert session.fetch({1: 2}) == {1: NOTHING, 77: UNKNOWN}
     assert session.fetch(forget=(77,)) == {}
 
 
 def test_a_name_that_is_not_known_waits_unless_it_is_alone(topic: Topic) -> None:
     session = Session(topic, {0: 2, 77: 0})
     started = time.perf_counter()
-    assert session.fetch(max_wait_ms=150) == {77: (3, 0)}
+    assert session.fetch(max_wait_ms=150) == {77: UNKNOWN}
     assert time.perf_counter() - started > 0.14
-    assert session.fetch(forget=(0,), max_wait_ms=60_000) == {77: (3, 0)}
+    assert session.fetch(forget=(0,), max_wait_ms=60_000) == {77: UNKNOWN}
 
 
 # --- session errors
@@ -208,7 +211,10 @@ def test_unknown_sessions(peer: Peer, topic: Topic, version: int) -> None:
     for session_id, epoch in ((unknown, 1), (unknown + 1, 3), (0, 1), (0, -2), (0, MAX_EPOCH)):
         request = fetch_request(wanted, session_id=session_id, session_epoch=epoch)
         response = peer.call(request, version)
-        assert (response.error_code, response.session_id) == (NOT_FOUND, 0)
+        assert (response.error_code, response.session_id) == (
+            ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
+            0,
+        )
         assert response.responses == []
     request = fetch_request(wanted, session_id=unknown, session_epoch=-1)
     response = peer.call(request, version)
@@ -224,16 +230,18 @@ def test_an_epoch_that_is_not_the_next_changes_nothing(
     peer: Peer, topic: Topic, epoch: int
 ) -> None:
     session = Session(topic, {0: 1})
-    assert refusal(peer, session.id, epoch) == WRONG_EPOCH
+    assert refusal(peer, session.id, epoch) == ErrorCode.INVALID_FETCH_SESSION_EPOCH
     assert session.fetch() == {0: DATA}
-    assert refusal(peer, session.id, 1) == WRONG_EPOCH  # a retry after a lost response
+    assert (
+        refusal(peer, session.id, 1) == ErrorCode.INVALID_FETCH_SESSION_EPOCH
+    )  # a retry after a lost response
     assert session.fetch() == {0: DATA}
 
 
 def test_names_and_ids_do_not_mix(peer: Peer, topic: Topic) -> None:
     by_name, by_id = Session(topic, {0: 1}, 12), Session(topic, {0: 1}, 13)
-    assert refusal(peer, by_name.id, 1, 13) == MIXED
-    assert refusal(peer, by_id.id, 1, 12) == MIXED
+    assert refusal(peer, by_name.id, 1, 13) == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
+    assert refusal(peer, by_id.id, 1, 12) == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
     assert by_name.fetch() == {0: DATA}
     assert by_id.fetch() == {0: DATA}
 
@@ -243,9 +251,9 @@ def test_epoch_minus_1_closes_and_fetches(peer: Peer, topic: Topic) -> None:
     wanted = topic.fetch_topic({2: 1})
     request = fetch_request(wanted, session_id=session.id, session_epoch=-1)
     response = peer.call(request, 12)
-    assert (response.error_code, response.session_id) == (0, 0)
+    assert (response.error_code, response.session_id) == (ErrorCode.NONE, 0)
     assert answered(response) == {2: DATA}
-    assert refusal(peer, session.id, 1) == NOT_FOUND
+    assert refusal(peer, session.id, 1) == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_epoch_0_replaces_a_session(peer: Peer, topic: Topic) -> None:
@@ -254,7 +262,7 @@ def test_epoch_0_replaces_a_session(peer: Peer, topic: Topic) -> None:
     response = peer.call(request, 12)
     assert response.session_id not in (0, session.id)
     assert answered(response) == {2: DATA}
-    assert refusal(peer, session.id, 1) == NOT_FOUND
+    assert refusal(peer, session.id, 1) == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_a_session_outlives_its_connection(shared_broker: RunningBroker, topic: Topic) -> None:

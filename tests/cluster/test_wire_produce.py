@@ -18,6 +18,7 @@ from harness.peer import (
     records_of,
 )
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
@@ -38,7 +39,7 @@ def test_every_version_appends_and_every_fetch_reads_it_back(topic: Topic) -> No
     sent = []
     for version in range(3, 14):
         answer = topic.produce(batch_of(b"v%d" % version, b"again"), version)
-        assert answer.error_code == 0
+        assert answer.error_code == ErrorCode.NONE
         assert answer.base_offset == len(sent)
         assert answer.log_append_time_ms == -1
         assert answer.log_start_offset == (0 if version >= 5 else -1)
@@ -84,7 +85,9 @@ def test_acks_0_is_never_answered(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize(
-    ("partition", "batch"), [(9, batch_of(b"x")), (0, batch_of(b"x")[:-1])], ids=["3", "87"]
+    ("partition", "batch"),
+    [(9, batch_of(b"x")), (0, batch_of(b"x")[:-1])],
+    ids=["unknown", "invalid"],
 )
 def test_an_error_with_acks_0_closes_the_connection(
     topic: Topic, partition: int, batch: bytes
@@ -110,7 +113,10 @@ def test_other_acks_are_refused_for_every_partition(topic: Topic, acks: int) -> 
     request = topic.produce_request({0: batch_of(b"a"), 1: batch_of(b"b")}, acks=acks)
     (answered,) = topic.peer.call(request, 12).responses
     answers = [(p.index, p.error_code) for p in answered.partition_responses]
-    assert sorted(answers) == [(0, 21), (1, 21)]
+    assert sorted(answers) == [
+        (0, ErrorCode.INVALID_REQUIRED_ACKS),
+        (1, ErrorCode.INVALID_REQUIRED_ACKS),
+    ]
     for partition in answered.partition_responses:
         assert partition.base_offset == -1
         assert partition.log_append_time_ms == -1
@@ -119,7 +125,7 @@ def test_other_acks_are_refused_for_every_partition(topic: Topic, acks: int) -> 
 
 def test_a_minimum_isr_beyond_the_replicas_does_not_count(peer: Peer) -> None:
     topic = Topic.create(peer, f"isr-{uuid.uuid4()}", 1, {"min.insync.replicas": "5"})
-    assert topic.produce(batch_of(b"a")).error_code == 0
+    assert topic.produce(batch_of(b"a")).error_code == ErrorCode.NONE
     assert topic.fetch(0).high_watermark == 1
 
 
@@ -131,7 +137,12 @@ def test_a_bad_partition_fails_alone(topic: Topic) -> None:
     batches = {0: batch_of(b"a"), 1: corrupt, 7: batch_of(b"x"), 2: batch_of(b"b", b"c")}
     (answered,) = topic.peer.call(topic.produce_request(batches), 12).responses
     answers = {p.index: (p.error_code, p.base_offset) for p in answered.partition_responses}
-    assert answers == {0: (0, 0), 1: (2, -1), 7: (3, -1), 2: (0, 0)}
+    assert answers == {
+        0: (ErrorCode.NONE, 0),
+        1: (ErrorCode.CORRUPT_MESSAGE, -1),
+        7: (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1),
+        2: (ErrorCode.NONE, 0),
+    }
     assert [topic.fetch(0, partition=index).high_watermark for index in range(3)] == [1, 0, 2]
 
 
@@ -142,9 +153,9 @@ def test_an_unknown_topic_fails_beside_a_known_one(topic: Topic) -> None:
     request.topic_data += Topic(topic.peer, "?!").produce_request({0: batch_of(b"b")}).topic_data
     answers = {t.name: t.partition_responses for t in topic.peer.call(request, 12).responses}
     assert {name: found[0].error_code for name, found in answers.items()} == {
-        topic.name: 0,
-        unknown: 3,
-        "?!": 3,
+        topic.name: ErrorCode.NONE,
+        unknown: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        "?!": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     }
 
 
@@ -152,7 +163,11 @@ def test_an_unknown_topic_fails_beside_a_known_one(topic: Topic) -> None:
 def test_an_unknown_topic_id_is_refused(topic: Topic, topic_id: uuid.UUID) -> None:
     topic.topic_id = topic_id
     answer = topic.produce(batch_of(b"a"), 13)
-    assert (answer.error_code, answer.base_offset, answer.log_start_offset) == (100, -1, -1)
+    assert (answer.error_code, answer.base_offset, answer.log_start_offset) == (
+        ErrorCode.UNKNOWN_TOPIC_ID,
+        -1,
+        -1,
+    )
 
 
 def test_of_two_batches_for_one_partition_the_last_counts(topic: Topic) -> None:
@@ -161,7 +176,7 @@ def test_of_two_batches_for_one_partition_the_last_counts(topic: Topic) -> None:
         PartitionProduceData(index=0, records=batch_of(b"last"))
     )
     (answered,) = topic.peer.call(request, 12).responses
-    assert [(p.index, p.error_code) for p in answered.partition_responses] == [(0, 0)]
+    assert [(p.index, p.error_code) for p in answered.partition_responses] == [(0, ErrorCode.NONE)]
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"last"]
 
 
@@ -181,7 +196,7 @@ def test_a_topic_named_twice_is_one_topic(topic: Topic) -> None:
         for answered in topic.peer.call(request, 12).responses
         for p in answered.partition_responses
     ]
-    assert sorted(answers) == [(0, 0), (1, 0), (2, 0)]
+    assert sorted(answers) == [(0, ErrorCode.NONE), (1, ErrorCode.NONE), (2, ErrorCode.NONE)]
     values = [
         [record.value for record in records_of(topic.fetch(0, partition=index).records)]
         for index in range(3)

@@ -89,28 +89,36 @@ def with_field(at: int, layout: Struct, value: int) -> bytes:
 # --- rejected before the log is accessed, so the response has no log start offset
 
 BEFORE_THE_LOG = {
-    "empty": (b"", 87, None),
-    "header cut": (ONE[:30], 87, None),
-    "cut": (ONE[:-1], 87, None),
-    "two batches": (ONE + ONE, 87, None),
-    "magic 0": (changed(ONE, MAGIC_AT, b"\0"), 87, None),
-    "magic 1": (changed(ONE, MAGIC_AT, b"\1"), 87, None),
-    "magic 3": (changed(ONE, MAGIC_AT, b"\3"), 2, "Invalid magic found in record: 3"),
-    "magic -1": (changed(ONE, MAGIC_AT, b"\xff"), 2, "Invalid magic found in record: -1"),
-    "crc": (changed(ONE, CRC_AT, bytes(4)), 2, None),
+    "empty": (b"", ErrorCode.INVALID_RECORD, None),
+    "header cut": (ONE[:30], ErrorCode.INVALID_RECORD, None),
+    "cut": (ONE[:-1], ErrorCode.INVALID_RECORD, None),
+    "two batches": (ONE + ONE, ErrorCode.INVALID_RECORD, None),
+    "magic 0": (changed(ONE, MAGIC_AT, b"\0"), ErrorCode.INVALID_RECORD, None),
+    "magic 1": (changed(ONE, MAGIC_AT, b"\1"), ErrorCode.INVALID_RECORD, None),
+    "magic 3": (
+        changed(ONE, MAGIC_AT, b"\3"),
+        ErrorCode.CORRUPT_MESSAGE,
+        "Invalid magic found in record: 3",
+    ),
+    "magic -1": (
+        changed(ONE, MAGIC_AT, b"\xff"),
+        ErrorCode.CORRUPT_MESSAGE,
+        "Invalid magic found in record: -1",
+    ),
+    "crc": (changed(ONE, CRC_AT, bytes(4)), ErrorCode.CORRUPT_MESSAGE, None),
     "length 13": (
         changed(ONE, BATCH_LENGTH_AT, INT32.pack(13)),
-        2,
+        ErrorCode.CORRUPT_MESSAGE,
         "Record size 13 is less than the minimum record overhead (14)",
     ),
     "length -1": (
         changed(ONE, BATCH_LENGTH_AT, INT32.pack(-1)),
-        2,
+        ErrorCode.CORRUPT_MESSAGE,
         "Record size -1 is less than the minimum record overhead (14)",
     ),
-    "length 14": (changed(ONE, BATCH_LENGTH_AT, INT32.pack(14)), 2, None),
-    "length 48": (changed(ONE, BATCH_LENGTH_AT, INT32.pack(48)), 2, None),
-    "too large": (batch_of_size(1_048_589), 10, None),
+    "length 14": (changed(ONE, BATCH_LENGTH_AT, INT32.pack(14)), ErrorCode.CORRUPT_MESSAGE, None),
+    "length 48": (changed(ONE, BATCH_LENGTH_AT, INT32.pack(48)), ErrorCode.CORRUPT_MESSAGE, None),
+    "too large": (batch_of_size(1_048_589), ErrorCode.MESSAGE_TOO_LARGE, None),
 }
 
 
@@ -131,22 +139,24 @@ def test_refused_before_the_log(topic: Topic, case: str) -> None:
 def test_null_records_are_refused_where_kafka_says_nothing(topic: Topic) -> None:
     if target() is Software.APACHE:
         pytest.skip("Kafka's handler dies of it and the client waits for ever")
-    assert topic.produce(None).error_code == 87
-    assert topic.produce(None, acks=1).error_code == 87
+    assert topic.produce(None).error_code == ErrorCode.INVALID_RECORD
+    assert topic.produce(None, acks=1).error_code == ErrorCode.INVALID_RECORD
     assert topic.produce(ONE).base_offset == 10
 
 
 @pytest.mark.parametrize("version", [3, 6, 7])
 def test_zstd_needs_version_7(topic: Topic, version: int) -> None:
     answer = topic.produce(batch_of(b"a" * 100, codec=Codec.ZSTD), version)
-    assert answer.error_code == (76 if version < 7 else 0)
+    assert answer.error_code == (
+        ErrorCode.UNSUPPORTED_COMPRESSION_TYPE if version < 7 else ErrorCode.NONE
+    )
 
 
 def test_a_batch_beyond_a_segment_has_a_code_of_its_own(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic(segment_bytes="1048576", max_message_bytes="2000000")
     answer = topic.produce(batch_of_size(1_048_577))
-    assert (answer.error_code, answer.log_start_offset) == (18, -1)
-    assert topic.produce(batch_of_size(1_048_576)).error_code == 0
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.RECORD_LIST_TOO_LARGE, -1)
+    assert topic.produce(batch_of_size(1_048_576)).error_code == ErrorCode.NONE
 
 
 def test_internal_topics_are_for_the_admin_client_only(peer: Peer) -> None:
@@ -158,9 +168,9 @@ def test_internal_topics_are_for_the_admin_client_only(peer: Peer) -> None:
     topic = Topic(peer, name)
     not_yet = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     refused = wait_until(lambda: topic.produce(ONE), lambda found: found.error_code not in not_yet)
-    assert (refused.error_code, refused.log_start_offset) == (17, -1)
+    assert (refused.error_code, refused.log_start_offset) == (ErrorCode.INVALID_TOPIC_EXCEPTION, -1)
     keyed = build_batch([(NOW_MS, b"key", None, [])])
-    assert topic.produce(keyed, client_id="__admin_client").error_code == 0
+    assert topic.produce(keyed, client_id="__admin_client").error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("version", [3, 12, 13])
@@ -168,12 +178,15 @@ def test_the_order_of_the_checks(topic: Topic, version: int) -> None:
     """The broker checks the partition first, then the framing, then acks, and then the content."""
     cut, corrupt = ONE[:-1], changed(ONE, CRC_AT, bytes(4))
     unknown = Topic(topic.peer, f"unknown-{uuid.uuid4()}", uuid.UUID(int=1 << 70))
-    code = 100 if version >= 13 else 3
+    code = ErrorCode.UNKNOWN_TOPIC_ID if version >= 13 else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert unknown.produce(cut, version, acks=2).error_code == code
-    assert topic.produce(cut, version, acks=2, partition=9).error_code == 3
-    assert topic.produce(cut, version, acks=2).error_code == 87
-    assert topic.produce(corrupt, version, acks=2).error_code == 21
-    assert topic.produce(corrupt, version, acks=1).error_code == 2
+    assert (
+        topic.produce(cut, version, acks=2, partition=9).error_code
+        == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    )
+    assert topic.produce(cut, version, acks=2).error_code == ErrorCode.INVALID_RECORD
+    assert topic.produce(corrupt, version, acks=2).error_code == ErrorCode.INVALID_REQUIRED_ACKS
+    assert topic.produce(corrupt, version, acks=1).error_code == ErrorCode.CORRUPT_MESSAGE
 
 
 # --- rejected by the log, so the response has the log start offset
@@ -196,7 +209,7 @@ IN_THE_LOG = {
 @pytest.mark.parametrize("case", IN_THE_LOG)
 def test_refused_in_the_log(topic: Topic, case: str) -> None:
     answer = topic.produce(IN_THE_LOG[case])
-    assert (answer.error_code, answer.log_start_offset) == (87, 3)
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.INVALID_RECORD, 3)
     assert (answer.base_offset, answer.log_append_time_ms) == (-1, -1)
     assert topic.fetch(3).high_watermark == 10
 
@@ -204,7 +217,7 @@ def test_refused_in_the_log(topic: Topic, case: str) -> None:
 @pytest.mark.parametrize("codec", [5, 6, 7])
 def test_unknown_codecs_are_an_unknown_error(topic: Topic, codec: int) -> None:
     answer = topic.produce(with_field(ATTRIBUTES_AT, INT16, codec))
-    assert (answer.error_code, answer.error_message) == (-1, None)
+    assert (answer.error_code, answer.error_message) == (ErrorCode.UNKNOWN_SERVER_ERROR, None)
 
 
 @pytest.mark.parametrize("shift_ms", [2 * HOUR_MS, -2 * HOUR_MS])
@@ -214,7 +227,7 @@ def test_each_record_outside_the_window_of_time_is_named(
     topic = make_topic(message_timestamp_before_max_ms=str(HOUR_MS))
     batch = build_batch([(NOW_MS + (n % 2) * shift_ms, None, b"%d" % n, []) for n in range(5)])
     answer = topic.produce(batch)
-    assert (answer.error_code, answer.log_start_offset) == (32, 0)
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.INVALID_TIMESTAMP, 0)
     assert [error.batch_index for error in answer.record_errors] == [1, 3]
     for error in answer.record_errors:
         assert f"Timestamp {NOW_MS + shift_ms} of message with offset" in (
@@ -222,14 +235,18 @@ def test_each_record_outside_the_window_of_time_is_named(
         )
     assert answer.error_message
     old = topic.produce(batch, 7)
-    assert (old.error_code, old.record_errors, old.error_message) == (32, [], None)
+    assert (old.error_code, old.record_errors, old.error_message) == (
+        ErrorCode.INVALID_TIMESTAMP,
+        [],
+        None,
+    )
 
 
 def test_a_compacted_topic_wants_keys(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic(cleanup_policy="compact")
     records = [(NOW_MS, key, b"v", []) for key in (b"k", None, b"k", None)]
     answer = topic.produce(build_batch(records))
-    assert (answer.error_code, answer.log_start_offset) == (87, 0)
+    assert (answer.error_code, answer.log_start_offset) == (ErrorCode.INVALID_RECORD, 0)
     text = f"Compacted topic cannot accept message without key in topic partition {topic.name}-0"
     told = [(error.batch_index, error.batch_index_error_message) for error in answer.record_errors]
     assert told == [(1, text), (3, text)]
@@ -243,12 +260,18 @@ def test_transactional_batches_need_a_transactional_id(topic: Topic) -> None:
         b"x", transactional=True, producer_id=1, producer_epoch=0, base_sequence=0
     )
     answer = topic.produce(transactional)
-    assert (answer.error_code, answer.log_start_offset) == (53, -1)
+    assert (answer.error_code, answer.log_start_offset) == (
+        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        -1,
+    )
     # The whole request is rejected, including its non-transactional batches.
     request = topic.produce_request({0: ONE, 1: transactional})
     (answered,) = topic.peer.call(request, 12).responses
     answers = [(p.index, p.error_code) for p in answered.partition_responses]
-    assert sorted(answers) == [(0, 53), (1, 53)]
+    assert sorted(answers) == [
+        (0, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+        (1, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+    ]
     assert topic.fetch(3).high_watermark == 10
 
 
@@ -265,27 +288,27 @@ def test_what_is_no_whole_batch_behind_the_batch_is_dropped(topic: Topic, tail: 
 @pytest.mark.parametrize("timestamp", [-1, 5])
 def test_timestamps_of_long_ago_are_accepted(topic: Topic, timestamp: int) -> None:
     answer = topic.produce(batch_of(b"x", timestamp=timestamp))
-    assert (answer.error_code, answer.base_offset) == (0, 10)
+    assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 10)
     (record,) = records_of(topic.fetch(10).records)
     assert record.timestamp == timestamp
 
 
 def test_a_header_that_lies_about_its_largest_timestamp_is_set_right(topic: Topic) -> None:
     for lie in (NOW_MS + 2 * HOUR_MS, 5):
-        assert topic.produce(with_field(MAX_TIMESTAMP_AT, INT64, lie)).error_code == 0
+        assert topic.produce(with_field(MAX_TIMESTAMP_AT, INT64, lie)).error_code == ErrorCode.NONE
     for stored in batches_of(topic.fetch(10).records):
         assert read_header(stored).max_timestamp == NOW_MS
 
 
 @pytest.mark.parametrize("bits", [DELETE_HORIZON_BIT, TIMESTAMP_TYPE_BIT, 0x0080])
 def test_odd_attributes_are_accepted(topic: Topic, bits: int) -> None:
-    assert topic.produce(with_field(ATTRIBUTES_AT, INT16, bits)).error_code == 0
+    assert topic.produce(with_field(ATTRIBUTES_AT, INT16, bits)).error_code == ErrorCode.NONE
     (stored,) = batches_of(topic.fetch(10).records)
     assert not read_header(stored).attributes & TIMESTAMP_TYPE_BIT
 
 
 def test_a_sequence_without_a_producer_is_accepted(topic: Topic) -> None:
-    assert topic.produce(with_field(BASE_SEQUENCE_AT, INT32, 7)).error_code == 0
+    assert topic.produce(with_field(BASE_SEQUENCE_AT, INT32, 7)).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("codec", list(Codec))

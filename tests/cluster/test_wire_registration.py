@@ -101,7 +101,11 @@ def test_the_first_heartbeat_keeps_others_away(stranger: Stranger) -> None:
     assert stranger.register(incarnation_id=UUID(int=9)).broker_epoch > other
     mine = stranger.register().broker_epoch
     behind = stranger.heartbeat(mine, current_metadata_offset=0)
-    assert (behind.error_code, behind.is_caught_up, behind.is_fenced) == (0, False, True)
+    assert (behind.error_code, behind.is_caught_up, behind.is_fenced) == (
+        ErrorCode.NONE,
+        False,
+        True,
+    )
     late = stranger.register(incarnation_id=UUID(int=8))
     assert late.error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     assert stranger.register().broker_epoch == mine

@@ -14,6 +14,7 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, records_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -28,7 +29,8 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 
 LONG_MS = 60_000
 VERSIONS = [4, 12, 13, 18]
-GONE = {3, 100}  # Kafka uses the first even when the fetch names the topic by id.
+# Kafka may report the first even when the fetch names the topic by id.
+GONE = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID}
 TOPIC_RESOURCE = 2
 
 
@@ -97,7 +99,7 @@ def test_a_produce_wakes_a_fetch(
     response = waiter.receive()
     found = {p.partition_index: p for p in response.responses[0].partitions}
     assert [record.value for record in records_of(found[1].records)] == [b"second"]
-    assert (found[0].error_code, len(found[0].records)) == (0, 0)
+    assert (found[0].error_code, len(found[0].records)) == (ErrorCode.NONE, 0)
 
 
 def test_it_is_woken_within_milliseconds(make_topic: Callable[..., Topic], waiter: Peer) -> None:
@@ -132,7 +134,7 @@ def test_a_session_that_waits_is_told_only_what_changed(
         )
         park(waiter, request, 12)
         topic.produce(batch_of(b"second"), partition=index)
-        assert codes(waiter.receive()) == {index: 0}
+        assert codes(waiter.receive()) == {index: ErrorCode.NONE}
 
 
 def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Peer) -> None:
@@ -172,7 +174,7 @@ def test_a_connection_that_goes_takes_its_fetch_along(
     for _ in range(50):
         with Peer(shared_broker.host, shared_broker.port) as gone:
             gone.send(fetch_request(topic.fetch_topic({0: 1}), max_wait_ms=LONG_MS), 12)
-    assert topic.produce(batch_of(b"x")).error_code == 0
+    assert topic.produce(batch_of(b"x")).error_code == ErrorCode.NONE
 
 
 # --- topics that are deleted during a fetch or a session
@@ -220,7 +222,7 @@ def test_a_session_lives_through_deletion_and_creation(
     found = codes(waiter.call(fetch_request(session_epoch=3, **brief), version))
     # By name, the new topic is found. The old id never returns, and Kafka may report
     # INCONSISTENT_TOPIC_ID.
-    assert found == {0: 0} or found[0] in GONE | {103}
+    assert found == {0: ErrorCode.NONE} or found[0] in GONE | {ErrorCode.INCONSISTENT_TOPIC_ID}
     forgotten = [topic.forgotten(0, version=version)] if version >= 13 else []
     request = fetch_request(
         again.fetch_topic({0: 0}, version),
@@ -255,9 +257,9 @@ def test_a_deleted_topic_can_be_created_again_and_written(make_topic: Callable[.
     old_id = topic.topic_id
     for life in range(3):
         topic.peer.delete_topic(topic.name)
-        assert topic.produce(batch_of(b"x")).error_code == 3
+        assert topic.produce(batch_of(b"x")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         topic.topic_id = old_id
-        assert topic.produce(batch_of(b"x"), 13).error_code == 100
+        assert topic.produce(batch_of(b"x"), 13).error_code == ErrorCode.UNKNOWN_TOPIC_ID
         topic = Topic.create(topic.peer, topic.name)
         assert topic.produce(batch_of(b"%d" % life), 12).base_offset == 0
         assert topic.produce(batch_of(b"%d" % life), 13).base_offset == 1
@@ -271,14 +273,14 @@ def delete_records(topic: Topic, offset: int) -> None:
     partition = DeleteRecordsPartition(partition_index=0, offset=offset)
     wanted = DeleteRecordsTopic(name=topic.name, partitions=[partition])
     response = topic.peer.call(DeleteRecordsRequest(topics=[wanted], timeout_ms=5000), 2)
-    assert response.topics[0].partitions[0].error_code == 0
+    assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
 
 
 def test_deleting_what_a_fetch_waits_behind_is_out_of_range(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     response, _ = fetch_during(lambda topic: delete_records(topic, 1), make_topic, waiter, offset=0)
-    assert codes(response) == {0: 1}
+    assert codes(response) == {0: ErrorCode.OFFSET_OUT_OF_RANGE}
 
 
 def test_a_session_is_told_the_new_log_start(
@@ -312,17 +314,17 @@ def configure(topic: Topic, key: str, value: str) -> None:
         configs=[AlterableConfig(name=key, config_operation=0, value=value)],
     )
     response = topic.peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-    assert response.responses[0].error_code == 0
+    assert response.responses[0].error_code == ErrorCode.NONE
 
 
 def test_a_new_limit_of_size_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     batch = batch_of_size(2000)
-    assert topic.produce(batch).error_code == 0
+    assert topic.produce(batch).error_code == ErrorCode.NONE
     configure(topic, "max.message.bytes", "1999")
-    wait_until(lambda: topic.produce(batch).error_code == 10)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.MESSAGE_TOO_LARGE)
     configure(topic, "max.message.bytes", "2000")
-    wait_until(lambda: topic.produce(batch).error_code == 0)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
 def test_a_new_type_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
@@ -347,12 +349,12 @@ def test_a_new_codec_takes_effect(make_topic: Callable[..., Topic]) -> None:
 def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     old = batch_of(b"x", timestamp=1)
-    assert topic.produce(old).error_code == 0
+    assert topic.produce(old).error_code == ErrorCode.NONE
     configure(topic, "message.timestamp.before.max.ms", "1000")
-    wait_until(lambda: topic.produce(old).error_code == 32)
+    wait_until(lambda: topic.produce(old).error_code == ErrorCode.INVALID_TIMESTAMP)
 
 
 def test_a_new_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "cleanup.policy", "compact")
-    wait_until(lambda: topic.produce(batch_of(b"x")).error_code == 87)
+    wait_until(lambda: topic.produce(batch_of(b"x")).error_code == ErrorCode.INVALID_RECORD)

@@ -124,7 +124,9 @@ def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
             before = rss_bytes()
             for peer in peers:
                 await peer.send(struct.pack(">i", 100 * MIB) + b"\0\0\0\x0d\0\0\0\1")
-            await eventually(lambda: sum(bool(c.own_bytes) for c in server.connections) == 20)
+            await eventually(
+                lambda: sum(bool(c.receiver.buffer_bytes) for c in server.connections) == 20
+            )
             assert rss_bytes() - before < 4 * MIB
             assert server.memory.held_bytes <= 20 * (64 << 10)
             # One client sends the whole request, which the server receives without copying.

@@ -109,11 +109,14 @@ def test_a_storm_leaves_nothing_behind(
             async with asyncio.TaskGroup() as group:
                 for seed in range(20):
                     group.create_task(storm(port, seed, 12))
-            await eventually(lambda: not server.connections and not file.is_pinned)
+            # The server may still be accepting and closing the clients' last connections.
+            await eventually(
+                lambda: (len(server.connections), file.is_pinned, descriptors()),
+                lambda found: found == (0, False, before),
+            )
             assert not chaos.parked
             assert chaos.lost_count > 0
             assert server.memory.held_bytes == 0
-            await eventually(descriptors, lambda count: count == before)
         assert not failures
 
     run(loop_name, main())

@@ -3,6 +3,7 @@
 from typing import Any
 
 from minikafka.protocol.apis import ApiKey, request_class
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Message, Struct
 
@@ -33,7 +34,7 @@ def error_codes(value: Any) -> set[int]:
     codes: set[int] = set()
     for field in fields_of(type(value)):
         inner = getattr(value, field.name)
-        if field.name.endswith("error_code") and inner != 0:
+        if field.name.endswith("error_code") and inner != ErrorCode.NONE:
             codes.add(inner)
         elif field.struct is not None and inner is not None:
             for element in inner if field.is_array else [inner]:

@@ -174,7 +174,7 @@ class AskedCluster:
         def coordinating() -> Node | None:
             answer = self.ask(request, 4)
             (found,) = answer.coordinators
-            return self[found.node_id] if found.error_code == 0 else None
+            return self[found.node_id] if found.error_code == ErrorCode.NONE else None
 
         return self.until(f"a coordinator of {key}", coordinating)
 
@@ -304,4 +304,4 @@ class AskedCluster:
         """Request a preferred leader election for each partition of the topic."""
         places = TopicPartitions(topic=topic, partitions=list(range(partitions)))
         request = ElectLeadersRequest(election_type=0, topic_partitions=[places], timeout_ms=10_000)
-        self.until("an election", lambda: self.ask(request, 2).error_code == 0)
+        self.until("an election", lambda: self.ask(request, 2).error_code == ErrorCode.NONE)

@@ -413,4 +413,4 @@ def _common(one: Sequence[int], other: Sequence[int]) -> int:
 
 
 def _name(code: int) -> str | None:
-    return None if code == 0 else ErrorCode(code).name
+    return None if code == ErrorCode.NONE else ErrorCode(code).name

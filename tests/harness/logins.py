@@ -13,6 +13,7 @@ from harness.waiting import eventually
 from minikafka.channel.sasl_mechanisms import Exchange, oauth_bearer, password_exchanges
 from minikafka.protocol.apis import response_class, response_header_version, valid_versions
 from minikafka.protocol.codec import decode
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
@@ -181,19 +182,19 @@ async def login_code(user: str, password: str = "", mechanism: str = "PLAIN") ->
     """
     client = await Client.connect()
     code = await client.log_in(user, password, mechanism)
-    assert await client.is_served() is (code == 0)
+    assert await client.is_served() is (code == ErrorCode.NONE)
     return code
 
 
 async def logged_in(user: str, host: str = "broker", port: int = SASL_PORT) -> Client:
     client = await Client.connect(port, host)
-    assert await client.log_in(user) == 0
+    assert await client.log_in(user) == ErrorCode.NONE
     return client
 
 
 async def set_password(operator: Client, user: str, password: str | None, mechanism: str) -> None:
     answer = await operator.call(password_change(user, password, mechanism))
-    assert answer.results[0].error_code == 0
+    assert answer.results[0].error_code == ErrorCode.NONE
     await asyncio.sleep(1)
 
 

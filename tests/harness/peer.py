@@ -14,6 +14,7 @@ from uuid import UUID
 from harness.wire import SOCKET_TIMEOUT_S, Reader, Wire
 from minikafka.protocol.apis import request_header_version, response_class, response_header_version
 from minikafka.protocol.codec import decode, encode
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.headers import RequestHeader
 from minikafka.protocol.messages.fetch import (
     FetchPartition,
@@ -202,7 +203,7 @@ class Topic:
         }
         topic = self.fetch_topic({partition: offset}, version, **fields)
         response = self.peer.call(fetch_request(topic, **options), version)
-        assert response.error_code == 0
+        assert response.error_code == ErrorCode.NONE
         (answered,) = response.responses
         assert (answered.topic_id, answered.topic) == (topic.topic_id, topic.topic)
         (answer,) = answered.partitions

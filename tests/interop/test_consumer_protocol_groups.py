@@ -14,6 +14,7 @@ from harness.clients import ConfluentKafka, Keyed
 from harness.members import LIBRARIES, Member, wait_for_balanced_assignment
 from harness.peer import Peer
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.incremental_alter_configs import (
@@ -96,7 +97,7 @@ class Story(ExitStack):
             instance_id=member.instance_id,
             member_epoch=LEFT_TO_RETURN,
         )
-        assert self.peer.call(request, 1).error_code == 0
+        assert self.peer.call(request, 1).error_code == ErrorCode.NONE
 
     def start(self, client_id: str, instance: str | None = None) -> Member:
         where = self.broker.bootstrap, self.name, self.name
@@ -132,7 +133,7 @@ class Story(ExitStack):
 
     def describe(self) -> Any:
         (group,) = self.peer.call(ConsumerGroupDescribeRequest(group_ids=[self.name]), 1).groups
-        assert group.error_code == 0, group
+        assert group.error_code == ErrorCode.NONE, group
         return group
 
     def shorten_sessions(self) -> None:
@@ -141,7 +142,7 @@ class Story(ExitStack):
             resource_type=GROUP_RESOURCE, resource_name=self.name, configs=[config]
         )
         (answer,) = self.peer.call(IncrementalAlterConfigsRequest(resources=[group]), 1).responses
-        assert answer.error_code == 0, answer
+        assert answer.error_code == ErrorCode.NONE, answer
 
 
 @pytest.fixture(scope="module")

@@ -27,6 +27,7 @@ from harness.logins import (
 from harness.peer import Peer
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.security.sasl.unsecured_tokens import UnsecuredLogin
 
 JAAS = {
@@ -135,6 +136,6 @@ def test_kafka_configs_makes_and_deletes_a_user(bootstrap: str, tmp_path: Path) 
 
     configs("--alter", "--add-config", f"{SHA_512}=[iterations=8192,password=dave-secret]")
     assert f"{SHA_512}=iterations=8192" in configs("--describe")
-    assert asyncio.run(login_code()) == 0
+    assert asyncio.run(login_code()) == ErrorCode.NONE
     configs("--alter", "--delete-config", SHA_512)
-    assert asyncio.run(login_code()) == 58
+    assert asyncio.run(login_code()) == ErrorCode.SASL_AUTHENTICATION_FAILED

@@ -78,7 +78,7 @@ async def classic_groups(cluster):
     assert await join(cluster, 6999) == ErrorCode.INVALID_SESSION_TIMEOUT
     assert await join(cluster, 11_001) == ErrorCode.INVALID_SESSION_TIMEOUT
     with cluster.takes(1.5, 2):
-        assert await join(cluster) == 0
+        assert await join(cluster) == ErrorCode.NONE
     assert await join(cluster) == ErrorCode.GROUP_MAX_SIZE_REACHED
     assert "disabled" in ((await heartbeat(cluster)).error_message or "")
 
@@ -106,7 +106,7 @@ async def consumer_groups(cluster):
     await asyncio.sleep(7.5 - cluster.slack_s)
     assert (await heartbeat(cluster, "b")).error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
     await asyncio.sleep(1 + 2 * cluster.slack_s)
-    assert (await heartbeat(cluster, "b")).error_code == 0
+    assert (await heartbeat(cluster, "b")).error_code == ErrorCode.NONE
 
 
 RANGES = {
@@ -158,7 +158,7 @@ async def committed_offsets(cluster):
     await cluster.create_topic()
     await cluster.coordinator(GROUP)
     assert await commit(cluster, "123456") == ErrorCode.OFFSET_METADATA_TOO_LARGE
-    assert await commit(cluster, "12345") == 0
+    assert await commit(cluster, "12345") == ErrorCode.NONE
     stored = cluster.nodes[1].read(f"__consumer_offsets-0/{0:020}.log")
     assert read_header(stored).attributes & CODEC_MASK == 1
     await asyncio.sleep(58 - cluster.slack_s)
@@ -222,7 +222,7 @@ async def transactions_time_out_and_expire(cluster):
     producer = await init_producer(cluster, 1000)
     with cluster.takes(3.9):
         with cluster.takes(0.9):
-            assert await produce_in_transaction(cluster, producer) == 0
+            assert await produce_in_transaction(cluster, producer) == ErrorCode.NONE
             await cluster.until(lambda: is_in("CompleteAbort"), 1.5)
         await cluster.until(lambda: is_in(""), 3.5)
 
@@ -238,7 +238,7 @@ async def a_batch_waits_for_the_transaction_before(cluster):
     broker = await cluster.coordinator(TRANSACTION)
     await cluster.create_topic(replicas=(broker, OTHER[broker]))
     producer = await init_producer(cluster, 60_000)
-    assert await produce_in_transaction(cluster, producer, broker=broker, acks=-1) == 0
+    assert await produce_in_transaction(cluster, producer, broker=broker, acks=-1) == ErrorCode.NONE
     ids = {"producer_id": producer.producer_id, "producer_epoch": producer.producer_epoch}
     with cluster.paused(OTHER[broker]):  # The marker will not be acknowledged.
         producer = await cluster.ask(EndTxnRequest(transactional_id=cluster.name, **ids), 5, broker)
@@ -250,7 +250,7 @@ async def a_batch_waits_for_the_transaction_before(cluster):
 async def unverified_transactions(cluster):
     await cluster.create_topic()
     producer = await init_producer(cluster, 60_000)
-    assert await produce_in_transaction(cluster, producer, version=11) == 0
+    assert await produce_in_transaction(cluster, producer, version=11) == ErrorCode.NONE
 
 
 @probe({"group.consumer.assignment.interval.ms": 5000})

@@ -5,6 +5,7 @@
 
 from harness.peer import Topic, fetch_request
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 from minikafka.protocol.messages.produce import ProduceRequest
@@ -118,7 +119,7 @@ async def connections_of_one_address(cluster):
 )
 async def consumers_are_sent_to_their_rack(cluster):
     await cluster.create_topic(replicas=(1, 2))
-    assert await cluster.produce(acks=-1) == 0
+    assert await cluster.produce(acks=-1) == ErrorCode.NONE
     for rack, preferred in (("rack-1", -1), ("rack-2", 2)):
         request = fetch_request(Topic(None, cluster.name).fetch_topic({0: 0}), rack_id=rack)
         (topic,) = (await cluster.ask(request, 12)).responses

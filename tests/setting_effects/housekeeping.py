@@ -4,6 +4,7 @@ import asyncio
 import re
 from pathlib import PurePath
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka_client import ResourceType
 from setting_effects.logs import METADATA_LOG
@@ -16,8 +17,8 @@ EAGER_CLEANER = {"log.cleaner.backoff.ms": 300}
 async def write_dirty_segment(cluster, key_count, value=b""):
     await cluster.create_topic(cleanup_policy="compact", segment_ms=500_000)
     for key in range(key_count):
-        assert await cluster.produce(value, key=b"%d" % key, age_s=1000) == 0
-    assert await cluster.produce(key=b"in the next segment") == 0
+        assert await cluster.produce(value, key=b"%d" % key, age_s=1000) == ErrorCode.NONE
+    assert await cluster.produce(key=b"in the next segment") == ErrorCode.NONE
 
 
 async def stop_compacting(cluster):

@@ -41,7 +41,7 @@ def membership_probe(kind, join):
         await asyncio.sleep(7.5 - cluster.slack_s)
         assert (await join(cluster, "b")).error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
         await asyncio.sleep(1 + 2 * cluster.slack_s)
-        assert (await join(cluster, "b")).error_code == 0
+        assert (await join(cluster, "b")).error_code == ErrorCode.NONE
 
     settings = {"heartbeat.interval.ms": 6000, "session.timeout.ms": 8000, "max.size": 1}
     return probe(

@@ -103,7 +103,7 @@ async def add_a_throttled_replica(cluster, side):
     """Add broker 1 as a throttled follower of broker 2, and check that it does not catch up."""
     await cluster.create_topic(replicas=(2,), **{f"{side}.replication.throttled.replicas": "*"})
     for _ in range(4):
-        assert await cluster.produce(bytes(600_000), broker=2) == 0
+        assert await cluster.produce(bytes(600_000), broker=2) == ErrorCode.NONE
     await cluster.admin.alter_partition_reassignments({TopicPartition(cluster.name, 0): [2, 1]})
     await asyncio.sleep(3 + cluster.slack_s)
     assert await has(cluster, isr_nodes=[2])

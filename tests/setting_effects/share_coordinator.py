@@ -81,7 +81,7 @@ async def share_state_topic(cluster):
 )
 async def share_state_log(cluster):
     key, broker = await find(cluster)
-    assert await initialized(cluster, key, broker) == 0
+    assert await initialized(cluster, key, broker) == ErrorCode.NONE
     for offset in range(1, 6):
         data = write.PartitionData(start_offset=offset)
         topic = write.WriteStateData(topic_id=key.topic_id, partitions=[data])

@@ -22,7 +22,7 @@ async def share_partitions(cluster):
         worker, other = await queue.worker(), await queue.worker()
         assert await worker.take() == [(0, 99, 1)]
         assert worker.response.acquisition_lock_timeout_ms == 2000
-        assert await worker.acknowledge((1, 99, ACCEPT)) == 0
+        assert await worker.acknowledge((1, 99, ACCEPT)) == ErrorCode.NONE
         assert (await worker.take(), await worker.take()) == ([(0, 0, 2)], [(100, 100, 1)])
         with cluster.takes(0.25):
             await other.fetch()

@@ -23,10 +23,10 @@ LEVELS = {"gzip": 1, "lz4": 17, "zstd": 12}
 )
 async def limits_of_batches(cluster):
     await cluster.create_topic()
-    assert await cluster.produce(bytes(4900)) == 0
+    assert await cluster.produce(bytes(4900)) == ErrorCode.NONE
     assert await cluster.produce(bytes(5000)) == ErrorCode.MESSAGE_TOO_LARGE
     for sign in (1, -1):
-        assert await cluster.produce(age_s=sign * 50) == 0
+        assert await cluster.produce(age_s=sign * 50) == ErrorCode.NONE
         assert await cluster.produce(age_s=sign * 70) == ErrorCode.INVALID_TIMESTAMP
 
 

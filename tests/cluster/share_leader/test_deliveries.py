@@ -23,7 +23,7 @@ async def test_a_worker_gets_whole_batches_or_exactly_its_limit(queue, world):
     assert (one.carried, len(one.partitions[0].acquired_records)) == ([0, 5], 2)
     assert await one.take(max_records=2, **RECORD_LIMIT) == [(10, 11, 1)]
     assert (await other.take(max_records=1), other.carried) == ([(12, 14, 1)], [10])
-    assert await one.acknowledge((6, 7, RELEASE)) == 0
+    assert await one.acknowledge((6, 7, RELEASE)) == ErrorCode.NONE
     assert await other.take(max_records=3, **RECORD_LIMIT) == [(6, 7, 2), (15, 15, 1)]
     assert other.carried == [5, 10, 15]
     assert await one.take(max_bytes=1) == [(16, 19, 1)]
@@ -39,7 +39,7 @@ async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(qu
     for senseless in ((1, 0, ACCEPT), (0, 2, [1, 1]), (0, 0, 5), (0, 0, RENEW), (10, 10, ACCEPT)):
         assert await one.acknowledge(senseless) == ErrorCode.INVALID_REQUEST
     assert await other.fetch() == []
-    assert await one.acknowledge((0, 4, [ACCEPT, RELEASE, REJECT, GAP, ACCEPT])) == 0
+    assert await one.acknowledge((0, 4, [ACCEPT, RELEASE, REJECT, GAP, ACCEPT])) == ErrorCode.NONE
     assert (await other.take(), await queue.finished()) == ([(1, 1, 2)], 4)
 
 
@@ -68,10 +68,10 @@ async def test_the_lock_of_one_record_is_renewed_and_that_of_the_other_ends(queu
     one, other = await queue.worker(), await queue.worker()
     assert await one.take() == [(0, 1, 1)]
     await asyncio.sleep(1.5)
-    assert await one.acknowledge((0, 0, RENEW), is_renew_ack=True) == 0
+    assert await one.acknowledge((0, 0, RENEW), is_renew_ack=True) == ErrorCode.NONE
     assert await other.fetch(max_wait_ms=20_000) == [(1, 1, 2)]
     assert await one.acknowledge((1, 1, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
-    assert await one.acknowledge((0, 0, ACCEPT)) == 0
+    assert await one.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario()
@@ -101,7 +101,7 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
     assert offsets == [2, 3, 4, 5]  # Offsets 2 and 5 are transaction markers.
-    assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == 0
+    assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == ErrorCode.NONE
     assert await queue.finished() == 6
 
 
@@ -122,7 +122,7 @@ async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
     """Records that were acquired but never stored leave gaps in the state (KAFKA-18494)."""
     await queue.create()
     await queue.put(10, 10)
-    assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
+    assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == ErrorCode.NONE
     worker = await queue.worker()
     assert await worker.take() == [(2, 4, 1), (8, 11, 1), (12, 13, 3), (16, 19, 1)]
 
@@ -132,9 +132,9 @@ async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world
     """In KAFKA-17210, finished records blocked the window, and an empty fetch got no response."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(150, 5)
-    assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
+    assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == ErrorCode.NONE
     worker = await queue.worker()
-    assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], 0)
+    assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], ErrorCode.NONE)
     assert await worker.take() == [(150, 154, 1)]
 
 
@@ -148,7 +148,10 @@ async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(q
     await world.admin.delete_records({world.first: 5})
     await asyncio.sleep(1.5)
     assert await worker.take() == [(5, 9, 1)]
-    assert (await worker.acknowledge((5, 9, ACCEPT)), await queue.finished()) == (0, 10)
+    assert (await worker.acknowledge((5, 9, ACCEPT)), await queue.finished()) == (
+        ErrorCode.NONE,
+        10,
+    )
 
 
 @queue_scenario()

@@ -60,7 +60,7 @@ async def test_a_duration_in_which_nothing_was_written_begins_at_the_end(queue, 
     await queue.put(3)
     await asyncio.sleep(61)
     worker = await queue.worker()
-    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], 0)
+    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], ErrorCode.NONE)
     await queue.put(1)
     assert await worker.take() == [(3, 3, 1)]
 
@@ -94,8 +94,8 @@ async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, wor
 @queue_scenario(simulated="1")
 async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
     await queue.create()
-    assert await queue.store(12, delivery_complete_count=0) == 0
-    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == 0
+    assert await queue.store(12, delivery_complete_count=0) == ErrorCode.NONE
+    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == ErrorCode.NONE
     assert await queue.finished() == 12
 
 
@@ -154,7 +154,11 @@ async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, wo
     unknown = FetchTopic(topic_id=UUID(int=7), partitions=[FetchPartition()])
     await worker.fetch(topics=[unknown])
     assert await worker.fetch(batch_size=0) == [(0, 0, 1)]
-    assert sorted(each.error_code for each in worker.partitions) == [0, 3, 100]
+    assert sorted(each.error_code for each in worker.partitions) == [
+        ErrorCode.NONE,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.UNKNOWN_TOPIC_ID,
+    ]
     await worker.fetch(share_acquire_mode=2)
     assert worker.response.error_code == ErrorCode.INVALID_REQUEST
     await worker.fetch(partitions=range(2, 1002))
@@ -247,7 +251,7 @@ async def test_a_pruned_log_has_the_whole_state(queue, world):
     worker = await queue.worker()
     await worker.take()
     for offset in range(1, 20, 2):
-        assert await worker.acknowledge((offset, offset, ACCEPT)) == 0
+        assert await worker.acknowledge((offset, offset, ACCEPT)) == ErrorCode.NONE
     await asyncio.sleep(2)
     assert (await world.admin.list_offsets({STATE: -2}))[STATE].offset == 8
     await restart(world.nodes[0])
@@ -273,7 +277,9 @@ async def test_a_new_leader_goes_on_and_the_old_one_names_it(queue, world):
     await apart(queue, world)
     worker = await queue.worker()
     await worker.take()
-    assert await worker.acknowledge((0, 1, ACCEPT), (2, 2, RELEASE), (5, 6, ACCEPT)) == 0
+    assert (
+        await worker.acknowledge((0, 1, ACCEPT), (2, 2, RELEASE), (5, 6, ACCEPT)) == ErrorCode.NONE
+    )
     assert await worker.take() == [(2, 2, 2)]
     waiting = asyncio.create_task(worker.fetch(max_wait_ms=50_000))
     (partition,) = (await world.admin.describe_topic(world.name)).partitions.values()
@@ -295,9 +301,9 @@ async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
     worker = await queue.worker()
     await worker.take()
     coordinator.crash(power=False)
-    assert await worker.acknowledge((0, 4, ACCEPT)) == 0
+    assert await worker.acknowledge((0, 4, ACCEPT)) == ErrorCode.NONE
     assert await queue.finished() == 5
-    assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+    assert await worker.acknowledge((5, 9, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario(simulated="3")
@@ -313,7 +319,7 @@ async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, worl
     coordinator.start()
     assert await other.take() == [(10, 10, 1)]
     await eventually(queue.finished, lambda count: count == 5)
-    assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+    assert await worker.acknowledge((5, 9, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario(simulated="1")
@@ -333,9 +339,14 @@ async def test_no_number_in_a_request_is_trusted(queue, world):
             share_acquire_mode=random.randrange(2),
             **{name: random.choice(numbers) for name in fields},
         )
-        assert worker.response.error_code == 0
+        assert worker.response.error_code == ErrorCode.NONE
         for each in worker.partitions:
-            assert (each.error_code, each.acknowledge_error_code in (0, 42, 121)) == (0, True)
+            assert each.error_code == ErrorCode.NONE
+            assert each.acknowledge_error_code in (
+                ErrorCode.NONE,
+                ErrorCode.INVALID_REQUEST,
+                ErrorCode.INVALID_RECORD_STATE,
+            )
             assert all(0 <= r.first_offset <= r.last_offset < 210 for r in each.acquired_records)
 
 

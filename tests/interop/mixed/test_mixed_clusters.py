@@ -16,6 +16,8 @@ from harness.cluster_node import Node
 from long_runs.cluster_kills.loaded_cluster import Load, loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 
+from minikafka.protocol.errors import ErrorCode
+
 OURS = target()
 APACHE = Software.APACHE
 TIMEOUT_S = 120.0
@@ -155,7 +157,7 @@ def returned(cluster: RunningCluster, load: Load) -> None:
 
 def has_offsets(cluster: RunningCluster) -> bool:
     (topic,) = cluster.metadata("__consumer_offsets").topics
-    return bool(topic.error_code == 0)
+    return bool(topic.error_code == ErrorCode.NONE)
 
 
 def coordinated_by(cluster: RunningCluster, node: Node) -> str:

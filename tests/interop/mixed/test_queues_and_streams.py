@@ -22,6 +22,7 @@ from harness.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker
 from harness.waiting import eventually
 from harness.word_count import WordCount
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -64,7 +65,9 @@ def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
     replicas = [each.node_id for each in (node, *cluster.others(node))]
     moved = ReassignableTopic(name=topic, partitions=[ReassignablePartition(replicas=replicas)])
     request = AlterPartitionReassignmentsRequest(timeout_ms=10_000, topics=[moved])
-    cluster.until("a new order of replicas", lambda: cluster.ask(request, 0).error_code == 0)
+    cluster.until(
+        "a new order of replicas", lambda: cluster.ask(request, 0).error_code == ErrorCode.NONE
+    )
 
     def leads() -> bool:
         cluster.elect_preferred(topic, 1)

@@ -5,6 +5,8 @@ from pathlib import Path
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
 
+from minikafka.protocol.errors import ErrorCode
+
 SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
 
 
@@ -22,4 +24,4 @@ def test_the_leaders_oldest_snapshot_is_of_a_later_epoch(tmp_path: Path) -> None
         leader.spawn()
         cluster.until("a snapshot", lambda: any(leader.log_dir.glob(SNAPSHOTS)))
         returning.start()
-        assert cluster.metadata("kept", among=[returning]).topics[0].error_code == 0
+        assert cluster.metadata("kept", among=[returning]).topics[0].error_code == ErrorCode.NONE

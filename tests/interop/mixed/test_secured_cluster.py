@@ -18,6 +18,7 @@ from minikafka.channel.sasl_login import log_in
 from minikafka.channel.sasl_mechanisms import password_exchanges
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.apis import response_class
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -125,7 +126,7 @@ class User:
         return (await self.ask(node, CreateTopicsRequest(topics=[wanted]), 7)).topics[0].error_code
 
     async def wait_for_produce_result(self, nodes: list[Node], topic: str, code: int) -> None:
-        """With acks=all and a minimum ISR of two, so the other node has fetched them."""
+        """Produce to each node until it returns `code`. Success means that both have the record."""
         for index, node in enumerate(nodes):
             data = PartitionProduceData(index=index, records=build_batch([(-1, None, b"x", ())]))
             topics = [TopicProduceData(name=topic, partition_data=[data])]
@@ -176,20 +177,24 @@ async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_
         for here, there in (nodes, nodes[::-1]):
             prefix = f"of-{here.node_id}."
             topic = f"{prefix}orders"
-            assert (await alice.ask(there, granting(prefix), 3)).results[0].error_code == 31
-            assert await alice.create(there, topic) == 29
-            assert (await admin.ask(here, granting(prefix), 3)).results[0].error_code == 0
+            assert (await alice.ask(there, granting(prefix), 3)).results[
+                0
+            ].error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+            assert await alice.create(there, topic) == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            assert (await admin.ask(here, granting(prefix), 3)).results[
+                0
+            ].error_code == ErrorCode.NONE
             await alice.wait_for_response(
                 nodes[0],
                 MetadataRequest(
                     topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
                 ),
-                lambda answer: answer.topics[0].error_code == 3,
+                lambda answer: answer.topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
             )
-            assert await alice.create(there, topic) == 0
-            await alice.wait_for_produce_result(nodes, topic, 0)
+            assert await alice.create(there, topic) == ErrorCode.NONE
+            await alice.wait_for_produce_result(nodes, topic, ErrorCode.NONE)
             (removed,) = (await admin.ask(there, revoking(topic), 3)).filter_results
             assert [each.resource_name for each in removed.matching_acls] == [prefix]
-            await alice.wait_for_produce_result(nodes, topic, 29)
+            await alice.wait_for_produce_result(nodes, topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     finally:
         cluster.kill()

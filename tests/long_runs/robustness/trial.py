@@ -10,6 +10,7 @@ from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.robustness import process
 from long_runs.robustness.storm import BadAnswerError, Storm
+from minikafka.protocol.errors import ErrorCode
 
 STEPS = 10
 # Memory is compared after this fraction of the run, during which the broker imports and compiles
@@ -120,6 +121,6 @@ def serve_normally(broker: RunningBroker) -> None:
         values = [b"%d" % n for n in range(100)]
         for value in values:
             answer = topic.produce(batch_of(value))
-            assert answer.error_code == 0, answer
+            assert answer.error_code == ErrorCode.NONE, answer
         read = [record.value for record in records_of(topic.fetch(0).records)]
         assert read == values

@@ -13,6 +13,7 @@ from harness.java_programs import ToolHost
 
 from long_runs.tool_comparison import commands
 from long_runs.tool_comparison.plain import plain
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -103,7 +104,7 @@ class Story:
                 group_id=group, generation_id_or_member_epoch=-1, topics=[topic]
             )
             answer = self._cluster.ask(request, 8, among=[self._cluster.coordinator(group)])
-            return all(each.error_code == 0 for each in answer.topics[0].partitions)
+            return all(each.error_code == ErrorCode.NONE for each in answer.topics[0].partitions)
 
         self._cluster.until("a commit", committed)
 
@@ -136,7 +137,7 @@ class Story:
 
         def altered() -> bool:
             answer = self._cluster.ask(IncrementalAlterConfigsRequest(resources=[alter]), 1)
-            return bool(answer.responses[0].error_code == 0)
+            return bool(answer.responses[0].error_code == ErrorCode.NONE)
 
         def known() -> bool:
             for node in self._cluster.living():
