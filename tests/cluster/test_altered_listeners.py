@@ -5,7 +5,7 @@ from harness.broker import Listener, RunningBroker, free_port
 from minikafka_client import Admin, ResourceType
 
 
-async def test_an_added_listener_outlives_the_process(own_broker: RunningBroker) -> None:
+async def test_added_listener_survives_a_restart(own_broker: RunningBroker) -> None:
     port, moved = free_port(), free_port()
     async with Admin(own_broker.bootstrap) as admin:
         for new in (port, moved):

@@ -71,7 +71,7 @@ def check(broker: RunningBroker, peer: Peer, topic: str) -> None:
     wait_until(lambda: is_let_in(broker))
 
 
-def test_altered_settings_hold_and_are_described(tmp_path: Path) -> None:
+def test_altered_settings_take_effect_and_survive_a_restart(tmp_path: Path) -> None:
     with RunningBroker(tmp_path) as broker:
         with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "topic")

@@ -12,7 +12,7 @@ from long_runs.cluster_kills.verdict import Ledger, Verdict
 COUNT = 1000
 
 
-def test_every_record_outlives_every_kill(tmp_path: Path) -> None:
+def test_no_record_is_lost_when_nodes_are_killed(tmp_path: Path) -> None:
     """This is the short version of `make cluster-kills`."""
     said: list[str] = []
     with RunningCluster(tmp_path, first_id=1) as cluster:
@@ -33,27 +33,27 @@ def verdict(change: Callable[[list[int]], None]) -> Verdict:
     return ledger.judge({("sdk", 0): COUNT, ("confluent", 0): COUNT})
 
 
-def test_rows_as_they_were_written_are_clean() -> None:
+def test_unchanged_records_pass_the_check() -> None:
     found = verdict(lambda numbers: None)
     assert found.clean
     assert found.records == 2 * COUNT
 
 
 @pytest.mark.parametrize("place", [0, 500, COUNT - 1])
-def test_a_removed_record_is_lost(place: int) -> None:
+def test_removed_record_is_counted_as_lost(place: int) -> None:
     found = verdict(lambda numbers: numbers.remove(place))
     assert (found.lost, found.doubled, found.out_of_order, found.unknown) == (1, 0, 0, 0)
     assert not found.clean
 
 
 @pytest.mark.parametrize("place", [0, 500, COUNT - 1])
-def test_a_repeated_record_is_doubled(place: int) -> None:
+def test_repeated_record_is_counted_as_duplicate(place: int) -> None:
     found = verdict(lambda numbers: numbers.insert(place, place))
     assert (found.lost, found.doubled, found.out_of_order, found.unknown) == (0, 1, 0, 0)
     assert not found.clean
 
 
-def test_two_records_in_each_others_place_are_out_of_order() -> None:
+def test_swapped_records_are_counted_as_out_of_order() -> None:
     def swap(numbers: list[int]) -> None:
         numbers[500], numbers[501] = numbers[501], numbers[500]
 
@@ -62,12 +62,12 @@ def test_two_records_in_each_others_place_are_out_of_order() -> None:
     assert not found.clean
 
 
-def test_a_record_of_nobody_is_told() -> None:
+def test_unacknowledged_record_is_counted_as_unknown() -> None:
     found = verdict(lambda numbers: numbers.append(COUNT))
     assert found.unknown == 1
     assert not found.clean
 
 
-def test_a_row_of_which_nothing_is_left_is_lost() -> None:
+def test_empty_partition_counts_all_records_as_lost() -> None:
     found = verdict(lambda numbers: numbers.clear())
     assert found.lost == COUNT

@@ -42,7 +42,7 @@ def first_offset(node: Node) -> int:
     return min((int(path.stem) for path in segments), default=-1)
 
 
-def test_who_is_behind_catches_up_by_a_snapshot(tmp_path: Path) -> None:
+def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
     # These settings delete the log as soon as a snapshot covers it, and send snapshots in many
     # chunks.
     settings = {
@@ -74,7 +74,7 @@ def test_who_is_behind_catches_up_by_a_snapshot(tmp_path: Path) -> None:
             assert len(topic.partitions) == 300
 
 
-def test_configured_voters_become_records(tmp_path: Path) -> None:
+def test_static_quorum_is_upgraded_to_a_dynamic_quorum(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1) as cluster:
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=1, upgrade_type=1)
         request = UpdateFeaturesRequest(feature_updates=[update])
@@ -98,7 +98,7 @@ def test_configured_voters_become_records(tmp_path: Path) -> None:
         assert cluster.until("the quorum", lambda: voters(cluster)) == stayed
 
 
-def test_the_leader_leaves_the_quorum_and_comes_back(tmp_path: Path) -> None:
+def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1, dynamic=True) as cluster:
         leader = cluster.controller()
         removal = RemoveRaftVoterRequest(

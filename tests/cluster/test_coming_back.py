@@ -46,7 +46,7 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
 
 
-def test_a_topic_deleted_meanwhile_is_set_aside(tmp_path: Path) -> None:
+def test_topic_deleted_while_a_node_was_down_becomes_a_stray(tmp_path: Path) -> None:
     """A restarted node checks its replicas against the current metadata, not its old copy."""
     with RunningCluster(tmp_path, first_id=1) as cluster:
         cluster.create_topic("events", assignment=[[3, 2]])

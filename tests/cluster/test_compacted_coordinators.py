@@ -61,7 +61,7 @@ def share(cluster: RunningCluster, *members: Consumer) -> None:
     cluster.until("equal shares", is_shared)
 
 
-def test_an_open_transaction_and_a_migrating_group_go_on(tmp_path: Path) -> None:
+def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, 1, SETTINGS)
     where = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
     group = where | {"group.id": "g", "enable.auto.commit": False}

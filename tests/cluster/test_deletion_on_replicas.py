@@ -37,12 +37,12 @@ def delete(cluster: RunningCluster, offset: int, timeout_ms: int) -> tuple[int, 
     return partition.error_code, partition.low_watermark
 
 
-def test_all_replicas_have_deleted_when_it_is_answered(cluster: RunningCluster) -> None:
+def test_response_reports_the_low_watermark_of_all_replicas(cluster: RunningCluster) -> None:
     assert delete(cluster, 2, 30_000) == (ErrorCode.NONE, 2)
     assert delete(cluster, 1, 30_000) == (ErrorCode.NONE, 2)
 
 
-def test_a_replica_that_says_nothing_is_waited_for(cluster: RunningCluster) -> None:
+def test_request_waits_for_an_unresponsive_replica(cluster: RunningCluster) -> None:
     assert delete(cluster, 3, 30_000) == (ErrorCode.NONE, 3)
     cluster[3].pause()
     try:

@@ -71,7 +71,7 @@ def _whole(records: Any) -> Any:
     return records[: len(records) // BATCH_BYTES * BATCH_BYTES or len(records)]
 
 
-def test_produce_is_refused_while_there_is_no_room(
+def test_produce_is_rejected_while_the_disk_is_full(
     broker: RunningBroker, peer: Peer, disk: SmallDisk
 ) -> None:
     topic = Topic.create(peer, "filled")
@@ -142,7 +142,7 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
     assert [int((value or b"").split()[0]) for value in read] == list(range(1_000))
 
 
-def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
+def test_topic_created_on_a_full_disk_works_once_space_is_freed(
     broker: RunningBroker, peer: Peer, disk: SmallDisk
 ) -> None:
     disk.fill()
@@ -155,7 +155,9 @@ def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"y"]
 
 
-def test_metadata_without_room_is_refused_until_there_is(tmp_path: Path, disk: SmallDisk) -> None:
+def test_metadata_changes_are_rejected_while_the_disk_is_full(
+    tmp_path: Path, disk: SmallDisk
+) -> None:
     settings = {"log.dirs": str(disk.path / "data")}
     with RunningBroker(tmp_path / "broker", settings) as broker:
         with Peer(broker.host, broker.port) as peer:

@@ -8,7 +8,7 @@ from harness.broker import RunningBroker
 GROUPS = 60
 
 
-def test_every_group_has_a_coordinator_at_once(tmp_path: Path) -> None:
+def test_every_group_can_commit_while_the_offsets_topic_is_created(tmp_path: Path) -> None:
     """The first request creates the topic, and its 50 logs take several event loop iterations."""
     settings = {"offsets.topic.num.partitions": "50"}
     with RunningBroker(tmp_path / "broker", settings) as broker:

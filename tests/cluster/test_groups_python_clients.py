@@ -98,7 +98,7 @@ def members(
 
 
 @pytest.mark.parametrize("library", [*PYTHON_LIBRARIES, CONSUMER_PROTOCOL])
-def test_members_share_what_those_that_left_or_died_had(members: Members) -> None:
+def test_partitions_are_reassigned_when_members_leave_or_die(members: Members) -> None:
     first, third = members.start(), members.start()
     second = members.start(session_ms=SHORT_SESSION_MS)
     wait_for_balanced_assignment([first, second, third], PARTITIONS)
@@ -132,7 +132,7 @@ def configure_group(broker: RunningBroker, group: str, setting: str) -> None:
 
 
 @pytest.mark.parametrize("library", [CONSUMER_PROTOCOL])
-def test_a_static_member_is_away_for_a_moment(members: Members) -> None:
+def test_static_member_returns_without_a_rebalance_with_kip_848(members: Members) -> None:
     """With KIP-848, a static member must leave before a new process can use its instance id."""
     configure_group(members.broker, members.group, "consumer.session.timeout.ms=45000")
     stays, restarts = members.start("one"), members.start("two")

@@ -74,7 +74,9 @@ def led(peer: Peer, topic: Topic) -> list[int]:
     )
 
 
-def test_partitions_go_where_the_fewest_are(broker: RunningBroker, peer: Peer) -> None:
+def test_new_partitions_go_to_the_directory_with_the_fewest(
+    broker: RunningBroker, peer: Peer
+) -> None:
     first = Topic.create(peer, "first", 9)
     assert [len(partitions_in(broker, name, first)) for name in NAMES] == [3, 3, 3]
     for number in range(6):
@@ -145,7 +147,7 @@ def fetch_when_served(topic: Topic, offset: int, partition: int = 0) -> Any:
     )
 
 
-def test_without_the_metadata_logs_directory_the_broker_ends(
+def test_broker_exits_when_the_metadata_log_directory_fails(
     broker: RunningBroker, peer: Peer
 ) -> None:
     Topic.create(peer, "spread", 6)
@@ -156,7 +158,7 @@ def test_without_the_metadata_logs_directory_the_broker_ends(
 
 
 @pytest.mark.parametrize("left", ["empty mount point", "nothing"])
-def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
+def test_partitions_of_an_unmounted_disk_are_offline_until_it_returns(
     broker: RunningBroker, peer: Peer, left: str
 ) -> None:
     topic = Topic.create(peer, "spread", 6)

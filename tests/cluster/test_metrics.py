@@ -91,7 +91,7 @@ def commit(cluster, group, topic, offsets):
     wait_until(is_committed)
 
 
-def test_traffic_is_counted_once_and_copies_are_not_bytes_out(cluster):
+def test_traffic_is_counted_once_and_replication_is_counted_separately(cluster):
     cluster.create_topic("traffic")
     batch = batch_of(7)
     assert not produce(cluster, "traffic", batch).error_code
@@ -121,7 +121,7 @@ def test_traffic_is_counted_once_and_copies_are_not_bytes_out(cluster):
         )
 
 
-def test_one_node_tells_of_each_partition_topic_and_group(cluster):
+def test_exactly_one_node_exports_each_partition_topic_and_group(cluster):
     cluster.create_topic("once", 6)
     commit(cluster, "readers", "once", [0] * 6)
 
@@ -141,7 +141,7 @@ def test_one_node_tells_of_each_partition_topic_and_group(cluster):
         )
 
 
-def test_lag_is_against_the_ends_on_all_brokers_and_never_negative(cluster):
+def test_lag_uses_end_offsets_from_all_brokers_and_is_never_negative(cluster):
     group = 'a "b"\\n\n} 1 é'
     cluster.create_topic("lag", 3)
     for partition in range(3):
@@ -162,7 +162,7 @@ def test_lag_is_against_the_ends_on_all_brokers_and_never_negative(cluster):
     wait_until(lag_ms, lambda values: values == [0])
 
 
-def test_what_is_deleted_goes_away_and_sums_do_not_fall(cluster):
+def test_deleted_series_disappear_and_totals_do_not_decrease(cluster):
     cluster.create_topic("gone")
     produce(cluster, "gone", batch_of(1))
     commit(cluster, "gone", "gone", [0])
@@ -174,7 +174,7 @@ def test_what_is_deleted_goes_away_and_sums_do_not_fall(cluster):
     assert sum(scrape(cluster).values(f"{TRAFFIC}bytesin_total", topic="")) >= before
 
 
-def test_a_broker_that_hangs_leaves_only_its_part_of_the_lag_unknown(cluster):
+def test_unresponsive_broker_hides_only_the_lag_of_its_partitions(cluster):
     cluster.create_topic("hung", 3)
     commit(cluster, "waiting", "hung", [0, 0, 0])
     hung = min({1, 2, 3} - {cluster.coordinator("waiting"), cluster.controller()})
@@ -238,7 +238,7 @@ def test_an_unclean_election_is_counted_once():
         assert sorted(scrape(cluster, 4).values(name)) == [0, 0, 1]
 
 
-async def test_the_backlog_of_a_queue_is_what_is_neither_finished_nor_deleted(cluster):
+async def test_share_group_lag_excludes_finished_and_deleted_records(cluster):
     def backlog():
         return sorted(scrape(cluster).values("kafka_sharegroup_lag", sharegroup="workers"))
 

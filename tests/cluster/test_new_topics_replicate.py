@@ -10,7 +10,7 @@ from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopi
 LAG_MAX_S = 2.0
 
 
-def test_followers_that_ask_before_the_leader_knows_the_topic_stay_in_sync(tmp_path: Path) -> None:
+def test_followers_that_fetch_before_the_leader_knows_stay_in_sync(tmp_path: Path) -> None:
     """Such a fetch waits at the leader, and its session names the partitions only once."""
     settings = {"replica.lag.time.max.ms": str(int(LAG_MAX_S * 1000))}
     names = [f"new-{number}" for number in range(30)]

@@ -43,7 +43,9 @@ def heard_until(systemd, line):
     return lines
 
 
-def test_systemd_hears_of_recovery_readiness_life_and_stop(systemd, tmp_path, monkeypatch):
+def test_systemd_is_notified_of_recovery_readiness_liveness_and_stop(
+    systemd, tmp_path, monkeypatch
+):
     monkeypatch.setenv("WATCHDOG_USEC", "400000")
     broker = RunningBroker(tmp_path)
     broker.spawn()
@@ -62,7 +64,7 @@ def test_systemd_hears_of_recovery_readiness_life_and_stop(systemd, tmp_path, mo
         broker.kill()
 
 
-def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, monkeypatch):
+def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(tmp_path, monkeypatch):
     address = f"127.0.0.1:{(port := free_port())}"
     broker = RunningBroker(tmp_path, {"minikafka.metrics.port": str(port)})
     broker.log_dir.mkdir()
@@ -83,7 +85,7 @@ def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, 
             broker.kill()
 
 
-def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
+def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
     cluster = RunningCluster(tmp_path, 3)
     combined, controller, broker = cluster.nodes
     at = {node: f"127.0.0.1:{free_port()}" for node in cluster.nodes}
@@ -119,7 +121,7 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         cluster.kill()
 
 
-def test_a_port_that_is_taken_ends_the_start_with_the_name_of_the_setting():
+def test_metrics_port_in_use_fails_startup_and_names_the_setting():
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         words = ["--dev", "--port=0", f"--metrics-port={port}"]

@@ -48,7 +48,7 @@ def test_every_codec_is_stored_and_read_by_all(
 
 
 @each_client
-def test_null_and_empty_keys_and_values_stay_apart(
+def test_null_and_empty_keys_and_values_are_distinct(
     shared_broker: RunningBroker, client: Client
 ) -> None:
     topic = create(shared_broker, f"{client.name}-nulls")
@@ -60,7 +60,7 @@ def test_null_and_empty_keys_and_values_stay_apart(
 
 
 @each_client
-def test_large_records_travel_whole(shared_broker: RunningBroker, client: Client) -> None:
+def test_large_records_arrive_intact(shared_broker: RunningBroker, client: Client) -> None:
     topic = create(shared_broker, f"{client.name}-large")
     sent = [Keyed(b"large", bytes([n]) * 990_000) for n in range(4)]
     client.produce(shared_broker.bootstrap, topic, sent)

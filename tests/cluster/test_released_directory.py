@@ -17,7 +17,7 @@ ARCHIVE = Path(__file__).parents[1] / "conformance/vectors/directory-be63304.tar
 REFUSED = ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
-async def test_its_scram_users_log_in_and_its_quotas_throttle(tmp_path: Path) -> None:
+async def test_stored_scram_users_authenticate_and_stored_quotas_throttle(tmp_path: Path) -> None:
     shutil.unpack_archive(ARCHIVE, tmp_path, filter="data")
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
     broker.configure(on_ports(broker, port))

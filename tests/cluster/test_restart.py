@@ -42,7 +42,7 @@ def test_everything_acknowledged_survives(own_broker: RunningBroker, ending: str
         assert sum(map(len, before.values())) == 1500 * (life + 1)
 
 
-def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker) -> None:
+def test_idempotent_producer_continues_across_a_kill(own_broker: RunningBroker) -> None:
     """The broker is killed while records are in flight, and the producer retries them."""
     with own_broker.connect() as wire:
         wire.create_topic(TOPIC)

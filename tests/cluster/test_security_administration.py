@@ -96,7 +96,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
         yield Secured(broker.bootstrap, f"{broker.host}:{port}", properties)
 
 
-async def test_the_example_of_the_manual(secured: Secured) -> None:
+async def test_example_from_the_admin_documentation(secured: Secured) -> None:
     examples, mechanism = load_examples("client/admin.md"), "SCRAM-SHA-512"
     async with Admin(secured.open) as admin:
         await examples.let_in(admin, "dora", "süß")
@@ -112,7 +112,7 @@ async def test_the_example_of_the_manual(secured: Secured) -> None:
         assert raised.value.code == ErrorCode.RESOURCE_NOT_FOUND
 
 
-async def test_filters_and_refusals(secured: Secured) -> None:
+async def test_acl_filters_and_invalid_arguments(secured: Secured) -> None:
     exact = Acl(AclResourceType.GROUP, "sdk-a", "User:x", AclOperation.READ)
     prefixed = exact._replace(
         resource_name="sdk-",

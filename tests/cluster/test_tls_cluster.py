@@ -43,7 +43,7 @@ def secure(cluster: RunningCluster, directory: Path) -> list[int]:
     return ports
 
 
-async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: Path) -> None:
+async def test_replication_transactions_and_key_renewal_over_mutual_tls(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
     port = secure(cluster, tmp_path)[0]
     context = client_context(ROOT, Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem"))
@@ -87,7 +87,7 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
         assert ("hush" in log, "Traceback" in log, "without authentication" in log) == (False,) * 3
 
 
-async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_restart_too(
+async def test_readded_listener_requires_client_certificates_after_a_restart(
     tmp_path: Path,
 ) -> None:
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
@@ -127,7 +127,7 @@ async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_r
         assert (is_served(alice), is_served(None)) == (False, False), "not the file's open settings"
 
 
-def test_a_broker_that_is_open_to_other_machines_says_so_in_one_line(tmp_path: Path) -> None:
+def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
     controller = f"CONTROLLER://127.0.0.1:{broker.controller_port}"
     broker.configure({"listeners": f"PLAINTEXT://:{broker.port},{controller}"})

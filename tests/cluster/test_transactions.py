@@ -96,7 +96,9 @@ def test_committed_readers_see_whole_transactions_or_nothing(shared_broker: Runn
     assert len(read(shared_broker, topic, "read_uncommitted")) == 20
 
 
-def test_a_group_goes_on_where_its_last_transaction_ended(shared_broker: RunningBroker) -> None:
+def test_group_resumes_at_the_offset_of_its_last_committed_transaction(
+    shared_broker: RunningBroker,
+) -> None:
     source, sink = create(shared_broker, "txn-source"), create(shared_broker, "txn-sink")
     feed = Producer({"bootstrap.servers": shared_broker.bootstrap})
     for number in range(30):
@@ -144,7 +146,7 @@ def test_a_second_producer_fences_the_first(shared_broker: RunningBroker) -> Non
     assert read(shared_broker, topic) == [b"successor"]
 
 
-def test_a_transaction_outlives_its_broker(own_broker: RunningBroker) -> None:
+def test_open_transaction_survives_a_broker_restart(own_broker: RunningBroker) -> None:
     topic = create(own_broker, "txn-survivor")
     writer = producer(own_broker, "survivor")
     writer.begin_transaction()
@@ -157,7 +159,7 @@ def test_a_transaction_outlives_its_broker(own_broker: RunningBroker) -> None:
     assert read(own_broker, topic) == [b"before", b"after"]
 
 
-def test_producers_change_their_protocol_between_two_transactions(
+def test_producers_survive_changes_of_the_transaction_version(
     own_broker: RunningBroker,
 ) -> None:
     topic = create(own_broker, "txn-levels")
@@ -185,7 +187,9 @@ def test_producers_change_their_protocol_between_two_transactions(
     assert read(own_broker, topic) == expected
 
 
-def test_a_cluster_keeps_its_levels_and_is_told_of_higher_ones(own_broker: RunningBroker) -> None:
+def test_feature_levels_survive_a_restart_and_upgrades_are_suggested(
+    own_broker: RunningBroker,
+) -> None:
     tools = Tools(own_broker)
     tools.run("cluster", "features", "--downgrade", "transaction.version=0")
     own_broker.stop()
@@ -222,7 +226,7 @@ def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> 
     assert b"TRANSACTIONAL_ID_NOT_FOUND" in done.stderr
 
 
-def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) -> None:
+def test_hanging_transaction_is_found_and_aborted(own_broker: RunningBroker) -> None:
     tools = Tools(own_broker)
     unverified = "transaction.partition.verification.enable=false"
     tools.run("configs", "alter", "broker", "--set", unverified)

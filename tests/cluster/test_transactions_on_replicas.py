@@ -40,7 +40,7 @@ def read_committed(cluster: RunningCluster, count: int) -> list[str]:
         consumer.close()
 
 
-def test_an_open_transaction_outlives_its_leader(tmp_path: Path) -> None:
+def test_open_transaction_survives_the_loss_of_its_leader(tmp_path: Path) -> None:
     with RunningCluster(tmp_path) as cluster:
         cluster.create_topic("orders")
         producer = Producer(

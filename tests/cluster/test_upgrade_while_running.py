@@ -52,7 +52,7 @@ def broker(tmp_path: Path, installed: Path) -> Iterator[RunningBroker]:
 
 
 @pytest.mark.parametrize("upgrade", [replace, shutil.rmtree])
-def test_a_broker_answers_every_api(
+def test_broker_serves_every_api_after_its_files_are_replaced(
     broker: RunningBroker, installed: Path, upgrade: Callable[[Path], None]
 ) -> None:
     upgrade(installed)
@@ -85,7 +85,9 @@ def batch(codec: Codec) -> bytes:
     return build_batch([(NOW_MS, b"k", b"value", ())], codec=codec)
 
 
-def test_a_consumer_reads_on(broker: RunningBroker, installed: Path) -> None:
+def test_consumer_keeps_reading_after_its_files_are_replaced(
+    broker: RunningBroker, installed: Path
+) -> None:
     with Peer(broker.host, broker.port) as peer:
         topic = Topic.create(peer, "topic")
         consumer = subprocess.Popen(

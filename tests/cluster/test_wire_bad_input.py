@@ -78,7 +78,9 @@ def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [2**31 - 1, 104_857_601, 0, -1, -(2**31)])
-def test_a_size_that_is_not_allowed_closes_at_once(shared_broker: RunningBroker, size: int) -> None:
+def test_invalid_frame_size_closes_the_connection_immediately(
+    shared_broker: RunningBroker, size: int
+) -> None:
     """Waiting for the body would last until the idle timeout of 10 minutes."""
     with Peer(shared_broker.host, shared_broker.port) as peer:
         peer.socket.sendall(struct.pack(">i", size))
@@ -117,7 +119,7 @@ def test_connection_with_half_a_request_is_closed_when_idle(tmp_path: Path) -> N
             assert peer.receive().responses[0].partition_responses[0].error_code == ErrorCode.NONE
 
 
-def test_announcing_a_large_request_costs_nothing_near_it(warm_broker: RunningBroker) -> None:
+def test_announcing_a_large_request_allocates_little_memory(warm_broker: RunningBroker) -> None:
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
         for _ in range(20):
@@ -130,7 +132,7 @@ def test_announcing_a_large_request_costs_nothing_near_it(warm_broker: RunningBr
 
 
 @pytest.mark.parametrize("send_path", ["write", "sendfile"])
-def test_a_consumer_that_does_not_drain_costs_little(tmp_path: Path, send_path: str) -> None:
+def test_consumer_that_does_not_read_uses_little_memory(tmp_path: Path, send_path: str) -> None:
     count = 6
     with RunningBroker(tmp_path, {"minikafka.send.path": send_path}) as broker:
         serve_normally(broker)
@@ -154,7 +156,7 @@ def test_a_consumer_that_does_not_drain_costs_little(tmp_path: Path, send_path: 
                 assert len(partition.records) == 40 * len(batch)
 
 
-def test_a_client_that_only_asks_costs_little(warm_broker: RunningBroker) -> None:
+def test_client_that_never_reads_responses_uses_little_memory(warm_broker: RunningBroker) -> None:
     """The broker stops reading from a client that sends requests but never reads the responses."""
     before = rss(warm_broker)
     with contextlib.ExitStack() as stack:
@@ -185,7 +187,7 @@ def many_sockets() -> Iterator[int]:
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def test_a_thousand_idle_connections_cost_little(
+def test_thousand_idle_connections_use_little_memory(
     warm_broker: RunningBroker, many_sockets: int
 ) -> None:
     before = rss(warm_broker)
@@ -199,7 +201,7 @@ def test_a_thousand_idle_connections_cost_little(
     wait_until(lambda: process.descriptor_count(warm_broker.pid), lambda count: count <= 100)
 
 
-def test_nobody_is_harmed_by_others(shared_broker: RunningBroker) -> None:
+def test_bad_clients_do_not_affect_a_good_client(shared_broker: RunningBroker) -> None:
     """A well-behaved client is served while other connections send garbage."""
     with Peer(shared_broker.host, shared_broker.port) as good:
         topic = Topic.create(good, f"good-{uuid.uuid4()}")

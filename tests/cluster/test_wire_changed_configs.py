@@ -168,7 +168,7 @@ def test_timestamp_bounds(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
-def test_size_of_a_batch(topic: Topic, key: str) -> None:
+def test_max_message_bytes(topic: Topic, key: str) -> None:
     def set_to(value: str | None) -> None:
         if key == "topic":
             set_topic(topic, max_message_bytes=value)
@@ -186,7 +186,7 @@ def test_size_of_a_batch(topic: Topic, key: str) -> None:
     wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
-def test_keys_that_a_compacted_topic_wants(topic: Topic) -> None:
+def test_compacted_topic_requires_keys(topic: Topic) -> None:
     assert topic.produce(batch_of(b"no key")).error_code == ErrorCode.NONE
     set_topic(topic, cleanup_policy="compact")
     wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == ErrorCode.INVALID_RECORD)
@@ -197,7 +197,7 @@ def test_keys_that_a_compacted_topic_wants(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
-def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> None:
+def test_segment_bytes(broker: RunningBroker, topic: Topic, key: str) -> None:
     batch = batch_of_size(400_000)
     for _ in range(3):
         assert topic.produce(batch).error_code == ErrorCode.NONE
@@ -225,7 +225,7 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
         set_to(None)
 
 
-def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
+def test_segment_ms(broker: RunningBroker, topic: Topic) -> None:
     for seconds in range(3):
         made = batch_of(b"x", timestamp=NOW_MS + 1000 * seconds)
         assert topic.produce(made).error_code == ErrorCode.NONE
@@ -254,7 +254,7 @@ def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
     wait_until(lambda: segments(broker, topic)[0] == earliest(topic))
 
 
-def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
+def test_cluster_wide_retention_default(broker: RunningBroker, topic: Topic) -> None:
     """A cluster-wide default applies to existing topics, unless a topic overrides it."""
     other = Topic.create(topic.peer, "kept", 1, {"retention.ms": "-1"})
     old = batch_of(b"x", timestamp=NOW_MS - 2 * HOUR_MS)

@@ -61,7 +61,7 @@ def fill(topic: Topic, partition: int) -> int:
     raise AssertionError("it never failed")
 
 
-def test_one_directory_fails_and_the_other_goes_on(
+def test_other_directory_keeps_working_when_one_fails(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, failing, sound = spread
@@ -81,7 +81,7 @@ def test_one_directory_fails_and_the_other_goes_on(
     assert "Traceback" not in log
 
 
-def test_without_a_directory_the_broker_ends(
+def test_broker_exits_when_all_directories_have_failed(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, one, other = spread
@@ -96,7 +96,7 @@ def test_without_a_directory_the_broker_ends(
     assert "Traceback" not in log
 
 
-def test_what_was_acknowledged_before_is_there_afterwards(
+def test_acknowledged_records_survive_a_directory_failure(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, failing, _ = spread

@@ -57,13 +57,15 @@ def sizes(peer: Peer, request: FetchRequest, version: int = 12) -> dict[int, int
 
 @pytest.mark.parametrize("limit", [5000, 7000, 10000, 3151, 6302, 31510])
 @pytest.mark.parametrize("version", [4, 12, 18])
-def test_a_partition_is_cut_at_the_exact_byte(topic: Topic, limit: int, version: int) -> None:
+def test_response_is_truncated_at_partition_max_bytes(
+    topic: Topic, limit: int, version: int
+) -> None:
     wanted = topic.fetch_topic({0: 0}, version, partition_max_bytes=limit)
     assert sizes(topic.peer, fetch_request(wanted), version) == {0: limit}
 
 
 @pytest.mark.parametrize("limit", [0, 1, 100, 3150])
-def test_the_first_batch_comes_whole(topic: Topic, limit: int) -> None:
+def test_first_batch_is_returned_even_if_it_exceeds_the_limit(topic: Topic, limit: int) -> None:
     by_partition = fetch_request(topic.fetch_topic({0: 0, 1: 0}, partition_max_bytes=limit))
     by_request = fetch_request(topic.fetch_topic({0: 0, 1: 0}), max_bytes=limit)
     for request in (by_partition, by_request):
@@ -91,14 +93,14 @@ def test_a_later_partition_gets_nothing_if_its_first_batch_does_not_fit(
     assert [answered[index] for index in range(3)] == expected
 
 
-def test_a_partition_without_data_is_not_the_first(topic: Topic) -> None:
+def test_empty_partition_does_not_use_up_the_first_batch_exception(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 10, 1: 0, 2: 0}, partition_max_bytes=1)
     answered = sizes(topic.peer, fetch_request(wanted))
     assert [answered[index] for index in range(3)] == [0, BATCH_BYTES, 0]
 
 
 @pytest.mark.parametrize("version", [4, 11, 12, 18])
-def test_an_offset_inside_a_batch_brings_the_whole_batch(peer: Peer, version: int) -> None:
+def test_offset_inside_a_batch_returns_the_whole_batch(peer: Peer, version: int) -> None:
     topic = Topic.create(peer, f"fetch-{uuid.uuid4()}")
     for values in ((b"a", b"b", b"c"), (b"d",)):
         topic.produce(batch_of(*values))
@@ -108,7 +110,7 @@ def test_an_offset_inside_a_batch_brings_the_whole_batch(peer: Peer, version: in
         assert read_header(batches_of(answer.records)[-1]).next_offset == 4
 
 
-def test_what_is_too_large_for_one_piece_comes_whole(topic: Topic) -> None:
+def test_response_of_several_megabytes_arrives_intact(topic: Topic) -> None:
     big = batch_of_size(1_000_000)
     offsets = [topic.produce(big).base_offset for _ in range(5)]
     records = topic.fetch(offsets[0], partition_max_bytes=50 << 20).records
@@ -118,7 +120,7 @@ def test_what_is_too_large_for_one_piece_comes_whole(topic: Topic) -> None:
 # --- fields
 
 
-def test_at_the_end_there_is_nothing_but_offsets(topic: Topic) -> None:
+def test_fetch_at_the_log_end_returns_only_offsets(topic: Topic) -> None:
     answer = topic.fetch(10)
     assert answer.error_code == ErrorCode.NONE
     assert len(answer.records) == 0
@@ -144,7 +146,7 @@ def test_only_read_committed_lists_aborted_transactions(
 
 
 @pytest.mark.parametrize("version", [0, 1, 2, 3, 19, -1])
-def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: int) -> None:
+def test_unsupported_versions_close_the_connection(peer: Peer, version: int) -> None:
     frame = bytearray(framed(fetch_request(), 4))
     frame[6:8] = INT16.pack(version)
     peer.socket.sendall(frame)
@@ -156,7 +158,7 @@ def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: i
 
 @pytest.mark.parametrize("version", [4, 12, 13, 18])
 @pytest.mark.parametrize("offset", [-1, -5, 11, 2**62])
-def test_an_offset_out_of_range_tells_no_offsets(topic: Topic, version: int, offset: int) -> None:
+def test_out_of_range_response_has_no_offsets(topic: Topic, version: int, offset: int) -> None:
     # An error is returned without waiting.
     answer = topic.fetch(offset, version, max_wait_ms=60_000)
     assert answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
@@ -174,7 +176,7 @@ def test_an_offset_below_the_log_start_is_out_of_range(topic: Topic) -> None:
     assert batches_of(answer.records)[0][:8] == bytes([0, 0, 0, 0, 0, 0, 0, 4])
 
 
-def test_deleting_within_a_batch_still_brings_the_whole_batch(peer: Peer) -> None:
+def test_log_start_inside_a_batch_still_returns_the_whole_batch(peer: Peer) -> None:
     topic = Topic.create(peer, f"fetch-{uuid.uuid4()}")
     topic.produce(batch_of(b"a", b"b", b"c"))
     delete_records(topic, 2)
@@ -235,7 +237,7 @@ def test_the_clients_leader_epoch_is_checked(topic: Topic, epoch: int, code: int
 
 
 @pytest.mark.parametrize("version", [12, 13, 18])
-def test_a_fetched_epoch_is_compared(topic: Topic, version: int) -> None:
+def test_last_fetched_epoch_detects_divergence(topic: Topic, version: int) -> None:
     """This log has only epoch 0, which ends at offset 10 (KIP-595)."""
     agrees = topic.fetch(5, version, last_fetched_epoch=0)
     assert (agrees.error_code, bool(agrees.records)) == (ErrorCode.NONE, True)
@@ -257,7 +259,7 @@ def test_a_deleted_offset_is_out_of_range_whatever_epoch_it_had(topic: Topic) ->
 
 @pytest.mark.parametrize("replica_id", [0, 1, 99])
 @pytest.mark.parametrize("version", [11, 14, 15, 18])
-def test_a_fetching_replica_must_be_another_one_of_the_partition(
+def test_replica_fetch_from_a_non_follower_is_rejected(
     topic: Topic, replica_id: int, version: int
 ) -> None:
     request = fetch_request(topic.fetch_topic({0: 0}, version), max_wait_ms=60_000)
@@ -274,7 +276,7 @@ def test_a_fetching_replica_must_be_another_one_of_the_partition(
     assert (partition.error_code, len(partition.records)) == (ErrorCode.UNKNOWN_LEADER_EPOCH, 0)
 
 
-def test_of_two_mentions_of_a_partition_the_last_counts(topic: Topic) -> None:
+def test_last_entry_for_a_repeated_partition_wins(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 9})
     wanted.partitions += topic.fetch_topic({0: 8}).partitions
     assert sizes(topic.peer, fetch_request(wanted)) == {0: 2 * BATCH_BYTES}
@@ -329,7 +331,7 @@ def assert_waits_its_full_time(peer: Peer, request: FetchRequest, version: int =
     wait_until(seconds, lambda elapsed: elapsed < 2, what="a response within 2 s")
 
 
-def test_below_the_minimum_it_waits(topic: Topic) -> None:
+def test_fetch_waits_only_while_below_min_bytes(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 9, 1: 10})
     assert_waits_its_full_time(topic.peer, fetch_request(wanted, min_bytes=3152, max_wait_ms=200))
     for min_bytes in (3151, 1, 0, -1):
@@ -342,17 +344,17 @@ def test_below_the_minimum_it_waits(topic: Topic) -> None:
     assert_waits_its_full_time(topic.peer, fetch_request(at_the_end, max_wait_ms=100))
 
 
-def test_a_limit_below_the_minimum_is_answered_when_it_is_reached(topic: Topic) -> None:
+def test_fetch_with_max_bytes_below_min_bytes_waits_until_its_timeout(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 0}, partition_max_bytes=5000)
     assert_waits_its_full_time(topic.peer, fetch_request(wanted, min_bytes=5001, max_wait_ms=100))
 
 
-def test_nothing_to_fetch_is_answered_at_once(peer: Peer) -> None:
+def test_fetch_without_partitions_returns_immediately(peer: Peer) -> None:
     assert peer.call(fetch_request(max_wait_ms=60_000), 12).responses == []
 
 
 @pytest.mark.parametrize("max_wait_ms", [0, -1])
-def test_without_patience_there_is_an_answer_at_once(topic: Topic, max_wait_ms: int) -> None:
+def test_fetch_without_max_wait_returns_immediately(topic: Topic, max_wait_ms: int) -> None:
     answer = topic.fetch(10, max_wait_ms=max_wait_ms, min_bytes=100)
     assert answer.high_watermark == 10
 
@@ -364,7 +366,7 @@ def test_an_error_found_while_reading_does_not_wait(topic: Topic) -> None:
     assert codes == {0: ErrorCode.NONE, 1: ErrorCode.OFFSET_OUT_OF_RANGE}
 
 
-def test_what_is_not_known_comes_behind_what_is(topic: Topic) -> None:
+def test_unknown_partitions_come_last_in_the_response(topic: Topic) -> None:
     unknown = Topic(topic.peer, "unknown").fetch_topic({0: 0})
     known = topic.fetch_topic({7: 0, 0: 0})
     first, second = topic.peer.call(fetch_request(unknown, known), 12).responses
@@ -373,7 +375,7 @@ def test_what_is_not_known_comes_behind_what_is(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize("version", [12, 13])
-def test_a_name_that_is_not_known_waits_beside_one_that_is(topic: Topic, version: int) -> None:
+def test_unknown_topic_waits_if_a_known_topic_is_also_fetched(topic: Topic, version: int) -> None:
     known = topic.fetch_topic({0: 10}, version)
     unknown = Topic(topic.peer, "unknown", uuid.UUID(int=9 << 64)).fetch_topic({0: 0}, version)
     request = fetch_request(known, unknown, max_wait_ms=150)

@@ -77,7 +77,7 @@ UNKNOWN = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0)
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_only_what_changed_is_told(topic: Topic, version: int) -> None:
+def test_response_contains_only_changed_partitions(topic: Topic, version: int) -> None:
     session = Session(topic, {0: 0, 1: 1, 2: 2, 3: 2}, version)
     assert session.id > 0
     assert session.first == {0: TWICE, 1: DATA, 2: NOTHING, 3: NOTHING}
@@ -88,7 +88,7 @@ def test_only_what_changed_is_told(topic: Topic, version: int) -> None:
     assert session.fetch({2: 3}) == {}
 
 
-def test_what_was_not_fetched_past_is_told_again(topic: Topic) -> None:
+def test_records_are_resent_until_the_fetch_offset_advances(topic: Topic) -> None:
     session = Session(topic, {0: 0, 1: 2})
     for _ in range(3):
         assert session.fetch() == {0: TWICE}
@@ -97,7 +97,7 @@ def test_what_was_not_fetched_past_is_told_again(topic: Topic) -> None:
     assert session.fetch({0: 2}) == {}
 
 
-def test_a_new_high_watermark_alone_is_told_once(topic: Topic) -> None:
+def test_new_high_watermark_is_reported_once(topic: Topic) -> None:
     session = Session(topic, {0: 2})
     topic.produce(batch_of(b"x"))
     response = session.ask({0: 3})
@@ -106,7 +106,7 @@ def test_a_new_high_watermark_alone_is_told_once(topic: Topic) -> None:
     assert session.fetch() == {}
 
 
-def test_partitions_come_and_go(topic: Topic) -> None:
+def test_partitions_can_be_added_and_removed(topic: Topic) -> None:
     session = Session(topic, {0: 0})
     assert session.fetch({1: 1, 2: 2}) == {0: TWICE, 1: DATA, 2: NOTHING}
     assert session.fetch(forget=(0,)) == {1: DATA}
@@ -140,7 +140,7 @@ def test_a_session_may_begin_empty(topic: Topic) -> None:
     assert session.fetch({1: 0}) == {1: TWICE}
 
 
-def test_the_last_mention_counts(topic: Topic) -> None:
+def test_last_entry_for_a_repeated_partition_wins(topic: Topic) -> None:
     wanted = topic.fetch_topic({0: 0})
     wanted.partitions += topic.fetch_topic({0: 1}).partitions
     response = topic.peer.call(fetch_request(wanted, session_epoch=0), 12)
@@ -155,7 +155,7 @@ def test_partitions_with_data_take_turns(topic: Topic) -> None:
     assert told == [{index: DATA} for index in (0, 2, 3, 0, 2, 3)]
 
 
-def test_what_did_not_fit_is_told_as_soon_as_it_fits(topic: Topic) -> None:
+def test_partition_that_did_not_fit_is_returned_by_the_next_fetch(topic: Topic) -> None:
     session = Session(topic, {0: 0, 1: 0})
     # The second partition's batch does not fit into this response, so the next must have it.
     assert session.fetch(max_bytes=BATCH_BYTES + 100)[0] == (ErrorCode.NONE, BATCH_BYTES + 100)
@@ -177,7 +177,7 @@ def test_a_larger_limit_is_obeyed(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_errors_are_told_until_they_are_forgotten(topic: Topic, version: int) -> None:
+def test_partition_errors_repeat_until_the_partition_is_removed(topic: Topic, version: int) -> None:
     session = Session(topic, {0: 2, 1: 99, 77: 0}, version)
     assert session.first == {0: NOTHING, 1: OUT_OF_RANGE, 77: UNKNOWN}
     for _ in range(2):
@@ -186,7 +186,7 @@ def test_errors_are_told_until_they_are_forgotten(topic: Topic, version: int) ->
     assert session.fetch(forget=(77,)) == {}
 
 
-def test_a_name_that_is_not_known_waits_unless_it_is_alone(topic: Topic) -> None:
+def test_unknown_partition_waits_unless_it_is_the_only_one(topic: Topic) -> None:
     session = Session(topic, {0: 2, 77: 0})
     started = time.perf_counter()
     assert session.fetch(max_wait_ms=150) == {77: UNKNOWN}
@@ -226,7 +226,7 @@ def test_unknown_sessions(peer: Peer, topic: Topic, version: int) -> None:
 
 
 @pytest.mark.parametrize("epoch", [2, 3, -2, MAX_EPOCH])
-def test_an_epoch_that_is_not_the_next_changes_nothing(
+def test_wrong_session_epoch_is_rejected_and_changes_nothing(
     peer: Peer, topic: Topic, epoch: int
 ) -> None:
     session = Session(topic, {0: 1})
@@ -272,7 +272,7 @@ def test_a_session_outlives_its_connection(shared_broker: RunningBroker, topic: 
         assert session.fetch() == {0: DATA}
 
 
-def test_without_a_slot_there_is_no_session(tmp_path: Any) -> None:
+def test_no_session_is_created_when_the_cache_is_full(tmp_path: Any) -> None:
     if target() is Software.APACHE:
         pytest.skip("Kafka's cache is sharded: so few slots are none")
     slots = "max.incremental.fetch.session.cache.slots"

@@ -65,7 +65,7 @@ def test_a_duplicate_is_answered_with_the_old_offset_and_time(
     assert end_offset(producer.topic) == 6
 
 
-def test_a_duplicate_with_acks_0_is_dropped_without_a_word(producer: Producer) -> None:
+def test_duplicate_with_acks_0_is_dropped_silently(producer: Producer) -> None:
     producer.send(0)
     batch = batch_of(b"x", producer_id=4000, producer_epoch=0, base_sequence=0)
     request = producer.topic.produce_request({0: batch}, acks=0)
@@ -91,7 +91,7 @@ def test_a_gap_and_an_overlap_are_out_of_order(producer: Producer) -> None:
     assert producer.send(3) == (ErrorCode.NONE, 3, -1)
 
 
-def test_a_new_epoch_starts_at_0_and_forgets(producer: Producer) -> None:
+def test_new_epoch_starts_at_sequence_0_and_fences_the_old_one(producer: Producer) -> None:
     producer.send(0, 2)
     assert producer.send(2, epoch=1)[0] == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert producer.send(0, epoch=1) == (ErrorCode.NONE, 2, -1)
@@ -122,7 +122,7 @@ def test_an_unknown_producer_may_start_anywhere(topic: Topic) -> None:
     assert Producer(topic, 1, epoch=2).send(0)[0] == ErrorCode.INVALID_PRODUCER_EPOCH
 
 
-def test_producers_and_partitions_have_nothing_to_do_with_each_other(topic: Topic) -> None:
+def test_sequences_are_tracked_per_producer_and_partition(topic: Topic) -> None:
     other_topic = Topic.create(topic.peer, f"idempotence-{uuid.uuid4()}")
     one, two, elsewhere = Producer(topic, 1), Producer(topic, 2), Producer(other_topic, 1)
     for producer in (one, two, elsewhere):
@@ -142,7 +142,7 @@ def test_a_producer_id_with_epoch_minus_1_is_accepted(topic: Topic) -> None:
     assert Producer(topic, 8, epoch=-1).send(0) == (ErrorCode.NONE, 0, -1)
 
 
-def test_a_duplicate_in_one_partition_does_not_hold_up_another(topic: Topic) -> None:
+def test_duplicate_in_one_partition_does_not_affect_another(topic: Topic) -> None:
     two = Topic.create(topic.peer, f"idempotence-{uuid.uuid4()}", 2)
     batch = batch_of(b"x", producer_id=1, producer_epoch=0, base_sequence=0)
     two.peer.call(two.produce_request({0: batch}), 12)
@@ -152,7 +152,7 @@ def test_a_duplicate_in_one_partition_does_not_hold_up_another(topic: Topic) -> 
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])
-def test_a_restart_keeps_what_kafka_keeps(own_broker: RunningBroker, ending: str) -> None:
+def test_producer_state_survives_a_restart(own_broker: RunningBroker, ending: str) -> None:
     """After a restart, the last batch is still a duplicate and the next sequence is accepted."""
     with Peer(own_broker.host, own_broker.port) as peer:
         topic = Topic.create(peer, "kept")

@@ -54,7 +54,7 @@ def test_every_version_appends_and_every_fetch_reads_it_back(topic: Topic) -> No
 
 
 @pytest.mark.parametrize("version", [0, 1, 2, 14, -1, 32767])
-def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: int) -> None:
+def test_unsupported_versions_close_the_connection(peer: Peer, version: int) -> None:
     frame = bytearray(framed(ProduceRequest(acks=1, timeout_ms=1, topic_data=[]), 3))
     frame[6:8] = INT16.pack(version)
     peer.socket.sendall(frame)
@@ -65,7 +65,7 @@ def test_versions_that_nobody_serves_close_the_connection(peer: Peer, version: i
 
 
 @pytest.mark.parametrize("acks", [1, -1])
-def test_the_stored_batch_is_the_sent_one_but_for_offset_and_epoch(topic: Topic, acks: int) -> None:
+def test_stored_batch_differs_only_in_offset_and_leader_epoch(topic: Topic, acks: int) -> None:
     topic.produce(batch_of(b"before"))
     sent = batch_of(b"a", b"b")
     assert topic.produce(sent, acks=acks).base_offset == 1
@@ -123,7 +123,7 @@ def test_other_acks_are_refused_for_every_partition(topic: Topic, acks: int) -> 
     assert topic.fetch(0).high_watermark == 0
 
 
-def test_a_minimum_isr_beyond_the_replicas_does_not_count(peer: Peer) -> None:
+def test_min_isr_is_capped_at_the_replication_factor(peer: Peer) -> None:
     topic = Topic.create(peer, f"isr-{uuid.uuid4()}", 1, {"min.insync.replicas": "5"})
     assert topic.produce(batch_of(b"a")).error_code == ErrorCode.NONE
     assert topic.fetch(0).high_watermark == 1
@@ -132,7 +132,7 @@ def test_a_minimum_isr_beyond_the_replicas_does_not_count(peer: Peer) -> None:
 # --- several partitions
 
 
-def test_a_bad_partition_fails_alone(topic: Topic) -> None:
+def test_bad_partition_does_not_affect_the_others(topic: Topic) -> None:
     corrupt = changed(batch_of(b"x"), CRC_AT, bytes(4))
     batches = {0: batch_of(b"a"), 1: corrupt, 7: batch_of(b"x"), 2: batch_of(b"b", b"c")}
     (answered,) = topic.peer.call(topic.produce_request(batches), 12).responses
@@ -170,7 +170,7 @@ def test_an_unknown_topic_id_is_refused(topic: Topic, topic_id: uuid.UUID) -> No
     )
 
 
-def test_of_two_batches_for_one_partition_the_last_counts(topic: Topic) -> None:
+def test_last_batch_for_a_repeated_partition_wins(topic: Topic) -> None:
     request = topic.produce_request({0: batch_of(b"first")})
     request.topic_data[0].partition_data.append(
         PartitionProduceData(index=0, records=batch_of(b"last"))
@@ -180,7 +180,7 @@ def test_of_two_batches_for_one_partition_the_last_counts(topic: Topic) -> None:
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"last"]
 
 
-def test_a_topic_named_twice_is_one_topic(topic: Topic) -> None:
+def test_repeated_topic_entries_are_merged(topic: Topic) -> None:
     request = topic.produce_request({0: batch_of(b"a"), 1: batch_of(b"b")})
     request.topic_data.append(
         TopicProduceData(

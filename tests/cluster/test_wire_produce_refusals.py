@@ -123,7 +123,7 @@ BEFORE_THE_LOG = {
 
 
 @pytest.mark.parametrize("case", BEFORE_THE_LOG)
-def test_refused_before_the_log(topic: Topic, case: str) -> None:
+def test_batch_is_rejected_before_the_log_is_accessed(topic: Topic, case: str) -> None:
     batch, code, message = BEFORE_THE_LOG[case]
     answer = topic.produce(batch)
     assert answer.error_code == code
@@ -136,7 +136,7 @@ def test_refused_before_the_log(topic: Topic, case: str) -> None:
     assert topic.fetch(3).high_watermark == 10
 
 
-def test_null_records_are_refused_where_kafka_says_nothing(topic: Topic) -> None:
+def test_null_records_are_rejected(topic: Topic) -> None:
     if target() is Software.APACHE:
         pytest.skip("Kafka's handler dies of it and the client waits for ever")
     assert topic.produce(None).error_code == ErrorCode.INVALID_RECORD
@@ -152,7 +152,9 @@ def test_zstd_needs_version_7(topic: Topic, version: int) -> None:
     )
 
 
-def test_a_batch_beyond_a_segment_has_a_code_of_its_own(make_topic: Callable[..., Topic]) -> None:
+def test_batch_larger_than_a_segment_is_record_list_too_large(
+    make_topic: Callable[..., Topic],
+) -> None:
     topic = make_topic(segment_bytes="1048576", max_message_bytes="2000000")
     answer = topic.produce(batch_of_size(1_048_577))
     assert (answer.error_code, answer.log_start_offset) == (ErrorCode.RECORD_LIST_TOO_LARGE, -1)
@@ -207,7 +209,7 @@ IN_THE_LOG = {
 
 
 @pytest.mark.parametrize("case", IN_THE_LOG)
-def test_refused_in_the_log(topic: Topic, case: str) -> None:
+def test_batch_is_rejected_by_the_log(topic: Topic, case: str) -> None:
     answer = topic.produce(IN_THE_LOG[case])
     assert (answer.error_code, answer.log_start_offset) == (ErrorCode.INVALID_RECORD, 3)
     assert (answer.base_offset, answer.log_append_time_ms) == (-1, -1)
@@ -221,7 +223,7 @@ def test_unknown_codecs_are_an_unknown_error(topic: Topic, codec: int) -> None:
 
 
 @pytest.mark.parametrize("shift_ms", [2 * HOUR_MS, -2 * HOUR_MS])
-def test_each_record_outside_the_window_of_time_is_named(
+def test_each_record_with_an_invalid_timestamp_is_reported(
     make_topic: Callable[..., Topic], shift_ms: int
 ) -> None:
     topic = make_topic(message_timestamp_before_max_ms=str(HOUR_MS))
@@ -242,7 +244,7 @@ def test_each_record_outside_the_window_of_time_is_named(
     )
 
 
-def test_a_compacted_topic_wants_keys(make_topic: Callable[..., Topic]) -> None:
+def test_compacted_topic_requires_keys(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic(cleanup_policy="compact")
     records = [(NOW_MS, key, b"v", []) for key in (b"k", None, b"k", None)]
     answer = topic.produce(build_batch(records))
@@ -279,21 +281,21 @@ def test_transactional_batches_need_a_transactional_id(topic: Topic) -> None:
 
 
 @pytest.mark.parametrize("tail", [b"12345", ONE[:30], ONE[:-1]], ids=["5", "header", "cut"])
-def test_what_is_no_whole_batch_behind_the_batch_is_dropped(topic: Topic, tail: bytes) -> None:
+def test_trailing_partial_batch_is_dropped(topic: Topic, tail: bytes) -> None:
     assert topic.produce(ONE + tail).base_offset == 10
     (stored,) = batches_of(topic.fetch(10).records)
     assert len(stored) == len(ONE)
 
 
 @pytest.mark.parametrize("timestamp", [-1, 5])
-def test_timestamps_of_long_ago_are_accepted(topic: Topic, timestamp: int) -> None:
+def test_very_old_timestamps_are_accepted(topic: Topic, timestamp: int) -> None:
     answer = topic.produce(batch_of(b"x", timestamp=timestamp))
     assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 10)
     (record,) = records_of(topic.fetch(10).records)
     assert record.timestamp == timestamp
 
 
-def test_a_header_that_lies_about_its_largest_timestamp_is_set_right(topic: Topic) -> None:
+def test_wrong_max_timestamp_in_the_header_is_corrected(topic: Topic) -> None:
     for lie in (NOW_MS + 2 * HOUR_MS, 5):
         assert topic.produce(with_field(MAX_TIMESTAMP_AT, INT64, lie)).error_code == ErrorCode.NONE
     for stored in batches_of(topic.fetch(10).records):
@@ -332,7 +334,7 @@ def test_a_topic_with_a_codec_recompresses(make_topic: Callable[..., Topic], wan
         ]
 
 
-def test_a_topic_of_append_times_stamps_and_tells_them(make_topic: Callable[..., Topic]) -> None:
+def test_log_append_time_is_stored_and_returned(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic(message_timestamp_type="LogAppendTime")
     answer = topic.produce(batch_of(b"a", b"b", timestamp=5))
     assert NOW_MS <= answer.log_append_time_ms < NOW_MS + HOUR_MS

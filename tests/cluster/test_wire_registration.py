@@ -77,7 +77,7 @@ def foo(lowest: int, highest: int) -> Feature:
     return Feature(name="foo", min_supported_version=lowest, max_supported_version=highest)
 
 
-def test_who_is_registered_and_who_is_not(stranger: Stranger) -> None:
+def test_invalid_registrations_are_rejected(stranger: Stranger) -> None:
     features = stranger.features
     for code, fields in (
         (ErrorCode.INCONSISTENT_CLUSTER_ID, {"cluster_id": "X" * 22}),
@@ -93,7 +93,7 @@ def test_who_is_registered_and_who_is_not(stranger: Stranger) -> None:
         assert stranger.register(**fields).error_code == code, fields
 
 
-def test_the_first_heartbeat_keeps_others_away(stranger: Stranger) -> None:
+def test_first_heartbeat_blocks_registration_of_other_incarnations(stranger: Stranger) -> None:
     first = stranger.register().broker_epoch
     other = stranger.register(incarnation_id=UUID(int=8)).broker_epoch
     assert other > first
@@ -115,7 +115,7 @@ def test_the_first_heartbeat_keeps_others_away(stranger: Stranger) -> None:
     assert (gone.is_fenced, gone.should_shut_down) == (True, True)
 
 
-def test_what_makes_no_sense_to_a_controller(stranger: Stranger) -> None:
+def test_controller_responses_to_misdirected_requests(stranger: Stranger) -> None:
     stale = AlterPartitionRequest(broker_id=BROKER_ID, broker_epoch=3)
     assert stranger.peer.call(stale, 3).error_code == ErrorCode.NONE, "nothing is asked for"
     brokers = stranger.peer.call(DescribeClusterRequest(), 0)

@@ -102,7 +102,9 @@ def test_a_produce_wakes_a_fetch(
     assert (found[0].error_code, len(found[0].records)) == (ErrorCode.NONE, 0)
 
 
-def test_it_is_woken_within_milliseconds(make_topic: Callable[..., Topic], waiter: Peer) -> None:
+def test_waiting_fetch_completes_within_milliseconds_of_a_produce(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
     def median_wait_ms() -> float:
         topic = make_topic()
         waits_ms = []
@@ -119,7 +121,7 @@ def test_it_is_woken_within_milliseconds(make_topic: Callable[..., Topic], waite
     wait_until(median_wait_ms, lambda median: median < 5)
 
 
-def test_a_session_that_waits_is_told_only_what_changed(
+def test_waiting_incremental_fetch_returns_only_changed_partitions(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic(3)
@@ -137,7 +139,9 @@ def test_a_session_that_waits_is_told_only_what_changed(
         assert codes(waiter.receive()) == {index: ErrorCode.NONE}
 
 
-def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Peer) -> None:
+def test_fetch_keeps_waiting_until_min_bytes_is_reached(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
     topic = make_topic()
     request = fetch_request(topic.fetch_topic({0: 1}), min_bytes=500, max_wait_ms=LONG_MS)
     park(waiter, request, 12)
@@ -148,7 +152,7 @@ def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Pe
     assert len(partition.records) == 600
 
 
-def test_at_the_deadline_there_is_what_there_is(
+def test_fetch_returns_the_available_records_at_its_timeout(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     response, has_waited = fetch_during(
@@ -159,7 +163,9 @@ def test_at_the_deadline_there_is_what_there_is(
     assert (len(partition.records), partition.high_watermark) == (200, 2)
 
 
-def test_what_is_asked_behind_it_waits(make_topic: Callable[..., Topic], waiter: Peer) -> None:
+def test_request_behind_a_waiting_fetch_also_waits(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
     topic = make_topic()
     waiter.send(fetch_request(topic.fetch_topic({0: 1}), max_wait_ms=200), 12)
     waiter.send(fetch_request(topic.fetch_topic({0: 0})), 12)
@@ -167,7 +173,7 @@ def test_what_is_asked_behind_it_waits(make_topic: Callable[..., Topic], waiter:
     assert sizes[0] == 0 < sizes[1]
 
 
-def test_a_connection_that_goes_takes_its_fetch_along(
+def test_closing_connections_with_waiting_fetches_is_harmless(
     make_topic: Callable[..., Topic], shared_broker: RunningBroker
 ) -> None:
     topic = make_topic()
@@ -181,7 +187,7 @@ def test_a_connection_that_goes_takes_its_fetch_along(
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_deleting_the_topic_answers_at_once(
+def test_deleting_the_topic_completes_a_waiting_fetch(
     make_topic: Callable[..., Topic], waiter: Peer, version: int
 ) -> None:
     topic, other = make_topic(), make_topic()
@@ -204,7 +210,7 @@ def test_deleting_the_topic_answers_at_once(
 
 
 @pytest.mark.parametrize("version", [12, 13, 18])
-def test_a_session_lives_through_deletion_and_creation(
+def test_session_survives_topic_deletion_and_recreation(
     make_topic: Callable[..., Topic], waiter: Peer, version: int
 ) -> None:
     topic, other = make_topic(), make_topic()
@@ -234,7 +240,7 @@ def test_a_session_lives_through_deletion_and_creation(
     assert [r.value for r in records_of(answered.partitions[0].records)] == [b"anew"]
 
 
-def test_a_topic_created_anew_wakes_who_fetches_it_by_name(
+def test_recreated_topic_wakes_a_fetch_by_name(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic()
@@ -276,14 +282,14 @@ def delete_records(topic: Topic, offset: int) -> None:
     assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
 
 
-def test_deleting_what_a_fetch_waits_behind_is_out_of_range(
+def test_deleting_records_under_a_waiting_fetch_is_out_of_range(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     response, _ = fetch_during(lambda topic: delete_records(topic, 1), make_topic, waiter, offset=0)
     assert codes(response) == {0: ErrorCode.OFFSET_OUT_OF_RANGE}
 
 
-def test_a_session_is_told_the_new_log_start(
+def test_session_reports_the_new_log_start_offset(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic()
@@ -298,7 +304,7 @@ def test_a_session_is_told_the_new_log_start(
     assert waiter.call(fetch_request(session_id=session_id, session_epoch=3), 12).responses == []
 
 
-def test_produce_tells_the_new_log_start(make_topic: Callable[..., Topic]) -> None:
+def test_produce_reports_the_new_log_start_offset(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     delete_records(topic, 1)
     assert topic.produce(batch_of(b"x")).log_start_offset == 1
@@ -317,7 +323,7 @@ def configure(topic: Topic, key: str, value: str) -> None:
     assert response.responses[0].error_code == ErrorCode.NONE
 
 
-def test_a_new_limit_of_size_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_max_message_bytes_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     batch = batch_of_size(2000)
     assert topic.produce(batch).error_code == ErrorCode.NONE
@@ -327,7 +333,7 @@ def test_a_new_limit_of_size_takes_effect(make_topic: Callable[..., Topic]) -> N
     wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
-def test_a_new_type_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_timestamp_type_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "message.timestamp.type", "LogAppendTime")
     wait_until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms != -1)
@@ -346,7 +352,7 @@ def test_a_new_codec_takes_effect(make_topic: Callable[..., Topic]) -> None:
     wait_until(compressed)
 
 
-def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_timestamp_bound_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     old = batch_of(b"x", timestamp=1)
     assert topic.produce(old).error_code == ErrorCode.NONE
@@ -354,7 +360,7 @@ def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic
     wait_until(lambda: topic.produce(old).error_code == ErrorCode.INVALID_TIMESTAMP)
 
 
-def test_a_new_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_cleanup_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "cleanup.policy", "compact")
     wait_until(lambda: topic.produce(batch_of(b"x")).error_code == ErrorCode.INVALID_RECORD)

@@ -4,6 +4,6 @@ from harness.advertised import RECORDING, advertised_by_new_node
 from harness.broker import Software
 
 
-def test_a_new_node_advertises_what_was_recorded_of_kafka(tmp_path):
+def test_new_node_advertises_the_same_as_kafka(tmp_path):
     ours = advertised_by_new_node(Software.MINIKAFKA, tmp_path)
     assert ours == RECORDING.read_text().splitlines()

@@ -46,7 +46,7 @@ def test_appends_follow_each_other(place: Place) -> None:
     assert place.disk.read_bytes(f"{place.root}/a") == b"onetwothreefour"
 
 
-def test_a_second_opening_sees_what_the_first_wrote(place: Place) -> None:
+def test_second_handle_sees_the_writes_of_the_first(place: Place) -> None:
     first = place.disk.open(f"{place.root}/a")
     first.append((b"12345",))
     second = place.disk.open(f"{place.root}/a", create=False)
@@ -56,7 +56,7 @@ def test_a_second_opening_sees_what_the_first_wrote(place: Place) -> None:
     assert first.pread(10, 0) == b"123456"
 
 
-def test_what_is_absent_is_not_found(place: Place) -> None:
+def test_missing_paths_raise_file_not_found(place: Place) -> None:
     disk, path = place.disk, f"{place.root}/absent"
     for attempt in (
         lambda: disk.open(path, create=False),
@@ -102,7 +102,7 @@ def test_reserved_space_reads_as_zeros_until_written_or_trimmed(place: Place) ->
     assert place.disk.open(path).size == 5
 
 
-def test_a_closed_file_refuses(place: Place) -> None:
+def test_closed_file_rejects_appends(place: Place) -> None:
     file = place.disk.open(f"{place.root}/a")
     file.append((b"x",))
     file.close()
@@ -123,7 +123,7 @@ def test_a_region_outlives_close_and_unlink(place: Place) -> None:
     region.release()
 
 
-def test_a_region_knows_that_its_file_was_cut(place: Place) -> None:
+def test_region_detects_truncation_of_its_file(place: Place) -> None:
     file = place.disk.open(f"{place.root}/a")
     file.append((b"0123456789",))
     below, across = file.region(0, 4), file.region(2, 6)
@@ -143,7 +143,7 @@ def test_an_open_file_follows_a_rename(place: Place) -> None:
     assert place.disk.read_bytes(f"{place.root}/b") == b"12"
 
 
-def test_a_file_replaced_under_its_reader_stays_what_it_was(place: Place) -> None:
+def test_reader_of_a_replaced_file_keeps_the_old_content(place: Place) -> None:
     place.disk.replace(f"{place.root}/a", b"old")
     file = place.disk.open(f"{place.root}/a")
     region = file.region(0, 3)
@@ -170,7 +170,7 @@ def test_names_are_listed_sorted_with_their_status(place: Place) -> None:
     assert disk.stat(f"{root}/b").name == "b"
 
 
-def test_directories_are_made_and_removed(place: Place) -> None:
+def test_directories_are_created_and_removed(place: Place) -> None:
     disk, root = place.disk, place.root
     disk.mkdir(f"{root}/x/y/z", parents=True)
     disk.mkdir(f"{root}/x/y/z", parents=True)
@@ -182,7 +182,7 @@ def test_directories_are_made_and_removed(place: Place) -> None:
     assert disk.listdir(f"{root}/x/y") == []
 
 
-def test_files_and_directories_are_not_taken_for_each_other(place: Place) -> None:
+def test_files_and_directories_are_not_interchangeable(place: Place) -> None:
     disk, root = place.disk, place.root
     disk.mkdir(f"{root}/directory")
     disk.open(f"{root}/file").append((b"x",))
@@ -220,7 +220,7 @@ def test_a_replacement_leaves_no_temporary_file(place: Place) -> None:
     assert disk.read_bytes(f"{root}/a") == b"y"
 
 
-def test_a_lock_is_held_by_one(place: Place) -> None:
+def test_lock_is_exclusive(place: Place) -> None:
     disk, path = place.disk, f"{place.root}/.lock"
     lock = disk.lock(path)
     with pytest.raises(BlockingIOError):
@@ -231,7 +231,7 @@ def test_a_lock_is_held_by_one(place: Place) -> None:
     assert disk.exists(path)
 
 
-def test_space_is_told(place: Place) -> None:
+def test_free_and_total_space_are_reported(place: Place) -> None:
     free, total = place.disk.free_space(place.root), place.disk.total_space(place.root)
     assert 0 < free <= total
 
@@ -250,7 +250,7 @@ async def test_flushing_succeeds_and_changes_nothing(place: Place) -> None:
     assert disk.read_bytes(f"{root}/a") == b"x"
 
 
-async def test_a_closed_or_unlinked_file_is_flushed_all_the_same(place: Place) -> None:
+async def test_flush_succeeds_if_the_file_is_closed_or_unlinked_meanwhile(place: Place) -> None:
     file = place.disk.open(f"{place.root}/a")
     file.append((b"x",))
     flushing = asyncio.ensure_future(file.fsync())
@@ -266,7 +266,7 @@ async def test_work_is_done_in_the_order_of_the_calls(place: Place) -> None:
     assert disk.read_bytes(path) == b"9"
 
 
-async def test_removing_takes_trees_and_forgives_what_is_gone(place: Place) -> None:
+async def test_remove_deletes_trees_and_ignores_missing_paths(place: Place) -> None:
     disk, root = place.disk, place.root
     disk.mkdir(f"{root}/tree/branch", parents=True)
     disk.open(f"{root}/tree/branch/leaf").append((b"x",))
@@ -275,7 +275,7 @@ async def test_removing_takes_trees_and_forgives_what_is_gone(place: Place) -> N
     assert disk.listdir(root) == []
 
 
-async def test_a_removal_follows_the_work_that_was_asked_for_before(place: Place) -> None:
+async def test_removal_runs_after_earlier_operations(place: Place) -> None:
     disk, paths = place.disk, [f"{place.root}/{number}" for number in range(20)]
     await asyncio.gather(
         *(disk.replace_atomically(path, b"x") for path in paths), disk.remove(paths[-1:])

@@ -44,7 +44,7 @@ def files(partition: str, *suffixes: str) -> str:
 
 
 @pytest.mark.parametrize("name", DUMPS)
-def test_the_dump_is_that_of_kafka(name: str, dump: Dump) -> None:
+def test_dump_equals_kafkas_dump(name: str, dump: Dump) -> None:
     partition, kind, _ = name.rsplit(".", 2)
     if kind == "decoded":
         decoder = DECODERS[partition.rsplit("-", 1)[0]]
@@ -60,7 +60,7 @@ def test_the_dump_is_that_of_kafka(name: str, dump: Dump) -> None:
     assert found.splitlines() == expected
 
 
-def test_json_says_the_same_of_every_record(dump: Dump) -> None:
+def test_json_output_lists_the_same_batches_and_records(dump: Dump) -> None:
     said = [json.loads(line) for line in (GOLDEN / "batches.jsonl").read_text().splitlines()]
     assert said
     expected = {}

@@ -163,7 +163,9 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[int, byte
 
 
 @pytest.mark.parametrize("exchange", EXCHANGES, ids=lambda exchange: exchange.name)
-def test_the_answer_is_kafkas(exchange: Exchange, request: pytest.FixtureRequest) -> None:
+def test_response_equals_kafkas_response(
+    exchange: Exchange, request: pytest.FixtureRequest
+) -> None:
     if exchange.key not in SERVED:
         pytest.skip("a stock broker does not advertise it")
     if exchange.line in DIFFERENT:

@@ -177,7 +177,7 @@ def test_clean_and_recovered_logs_agree_and_leave_the_records_alone(data: Path, 
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_index_entries_lead_where_kafka_says(data: Path, name: str) -> None:
+def test_index_entries_point_to_the_positions_in_kafkas_dump(data: Path, name: str) -> None:
     ends = {
         (int(batch["file"].split("/")[1][:20]), batch["position"]): batch["lastOffset"]
         for batch in BATCHES.get(name, [])
@@ -292,7 +292,7 @@ def test_aborted_transactions_overlap_what_is_read(data: Path) -> None:
     assert log.reader.aborted_transactions(33, 54) == []
 
 
-async def test_the_whole_directory_opens_as_left_and_closes_as_found(data: Path) -> None:
+async def test_directory_is_unchanged_by_opening_and_closing(data: Path) -> None:
     directory = LogDirectory.open(LocalDisk(), str(data), node_id=1)
     assert directory.was_clean
     assert directory.previous_broker_epoch == 117

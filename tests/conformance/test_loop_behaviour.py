@@ -134,7 +134,7 @@ async def callbacks_keep_their_order() -> None:
     assert order == list(range(20))
 
 
-async def a_callback_made_by_a_callback_comes_after_those_there() -> None:
+async def nested_callback_runs_after_those_already_scheduled() -> None:
     loop, order = asyncio.get_running_loop(), list[str]()
     loop.call_soon(lambda: (order.append("a"), loop.call_soon(order.append, "c")))
     loop.call_soon(order.append, "b")
@@ -191,7 +191,7 @@ async def callbacks_run_in_the_context_given() -> None:
     assert seen == ["given", "none", "given"]
 
 
-async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
+async def failing_callback_is_reported_and_the_loop_continues() -> None:
     loop, told = asyncio.get_running_loop(), list[dict[str, Any]]()
     loop.set_exception_handler(lambda _, context: told.append(context))
     loop.call_soon(lambda: 1 / 0)
@@ -199,7 +199,7 @@ async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
     assert isinstance(told[0]["exception"], ZeroDivisionError)
 
 
-async def a_timeout_cancels_what_it_bounds() -> None:
+async def timeout_cancels_the_enclosed_await() -> None:
     cancelled = False
     try:
         async with asyncio.timeout(0.01):
@@ -248,7 +248,7 @@ async def waiters_of_a_future_wake_in_their_order() -> None:
     assert order == [0, 1, 2, 3, 4]
 
 
-async def first_completed_leaves_the_others() -> None:
+async def first_completed_leaves_other_futures_pending() -> None:
     never = asyncio.get_running_loop().create_future()
     soon = asyncio.ensure_future(asyncio.sleep(0.002))
     done, pending = await asyncio.wait((never, soon), return_when=asyncio.FIRST_COMPLETED)
@@ -292,7 +292,7 @@ async def a_port_without_listener_refuses() -> None:
         await loop.create_connection(Recorder, HOST, port)
 
 
-async def a_port_that_is_only_taken_refuses_until_it_serves() -> None:
+async def bound_port_refuses_connections_until_it_serves() -> None:
     loop = asyncio.get_running_loop()
     listener = await loop.create_server(Recorder, HOST, 0, start_serving=False)
     port = listener.sockets[0].getsockname()[1]
@@ -366,7 +366,7 @@ async def any_buffer_may_be_written() -> None:
     await server.lost
 
 
-async def a_buffered_protocol_is_asked_before_each_read() -> None:
+async def buffered_protocol_provides_a_buffer_before_each_read() -> None:
     client, server = await connect(Buffered)
     client.transport.write(b"x" * 250)
     await eventually(lambda: len(server.data) == 250)
@@ -461,7 +461,7 @@ async def connection_lost_is_not_called_within_close_or_abort() -> None:
         assert client.events == ["made", "lost"]
 
 
-async def nothing_is_delivered_after_the_own_close() -> None:
+async def nothing_is_delivered_after_a_local_close() -> None:
     client, server = await pair()
     server.transport.write(b"x" * 1000)
     client.transport.close()
@@ -479,7 +479,7 @@ async def writing_after_close_is_ignored() -> None:
     assert server.data == b""
 
 
-async def the_end_closes_unless_the_protocol_wants_otherwise() -> None:
+async def eof_closes_the_connection_by_default() -> None:
     client, server = await pair()
     client.transport.write_eof()
     assert await server.lost is None
@@ -487,7 +487,7 @@ async def the_end_closes_unless_the_protocol_wants_otherwise() -> None:
     assert server.events == ["made", "eof", "lost"]
 
 
-async def half_a_connection_carries_answers() -> None:
+async def half_closed_connection_can_still_send() -> None:
     class Late(Recorder):
         def eof_received(self) -> bool:
             super().eof_received()
@@ -530,7 +530,7 @@ async def a_peer_that_is_gone_is_noticed_by_the_writer() -> None:
     assert client.life()[-1] == "lost"
 
 
-async def streams_work_on_it() -> None:
+async def streams_work() -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(await reader.readline())
         await writer.drain()

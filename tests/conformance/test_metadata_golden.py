@@ -77,7 +77,7 @@ def shown(records: Any) -> Counter[str]:
     return Counter(repr(record) for record in records)
 
 
-def test_every_record_comes_back_byte_for_byte() -> None:
+def test_every_record_is_reencoded_to_the_same_bytes() -> None:
     data = (GOLDEN / "00000000000000000000.log").read_bytes()
     kinds = set()
     for position, header in walk(data):
@@ -91,7 +91,7 @@ def test_every_record_comes_back_byte_for_byte() -> None:
 
 
 @pytest.mark.parametrize("end_offset", [46, 90])
-def test_our_snapshot_says_what_kafkas_says(end_offset: int) -> None:
+def test_snapshot_has_the_same_records_as_kafkas(end_offset: int) -> None:
     name = f"{end_offset:020d}-0000000001.checkpoint"
     theirs = Snapshot.decode((GOLDEN / name).read_bytes())
     ours = list(snapshot_records(image_before(end_offset)))
@@ -150,7 +150,7 @@ def decide(controller: ClusterController, **wants: Any) -> list[Any]:
     return list(controller.decide(request, ControllerRequestContext(2, 0)).records)
 
 
-def test_a_broker_that_comes_back_gets_its_leaderships_as_from_kafka() -> None:
+def test_returning_broker_regains_leaderships_as_in_kafka() -> None:
     ours, theirs = decide(controller_at(118)), written(118, 138)
     assert shown(ours) == shown(theirs)
     assert (ours[0], ours[-1]) == (theirs[0], theirs[-1])

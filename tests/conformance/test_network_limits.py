@@ -39,7 +39,9 @@ def count_bytes(exchange: Exchange, frame: memoryview) -> None:
 @on_both_loops
 @pytest.mark.parametrize("size", [0, -1, -(2**31), 10_001, 2**31 - 1])
 @pytest.mark.parametrize("split", [False, True])
-def test_a_size_not_allowed_closes_at_once(loop_name: str, size: int, split: bool) -> None:
+def test_invalid_frame_size_closes_the_connection_immediately(
+    loop_name: str, size: int, split: bool
+) -> None:
     async def main() -> None:
         async with serving(echo, request_max_bytes=10_000) as (server, port):
             async with client(port) as peer:
@@ -117,7 +119,7 @@ def test_the_frame_is_writable(loop_name: str) -> None:
 
 @needs_proc
 @on_both_loops
-def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
+def test_announced_100_mib_frame_allocates_only_what_arrives(loop_name: str) -> None:
     async def main() -> None:
         async with serving(count_bytes) as (server, port):
             peers = [_connect(port) for _ in range(20)]
@@ -207,7 +209,7 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_silence_after_half_a_frame_is_dropped_and_its_memory_given_on(loop_name: str) -> None:
+def test_idle_partial_frame_is_dropped_and_its_memory_is_reused(loop_name: str) -> None:
     async def main() -> None:
         limits = {"request_max_bytes": MIB, "queued_max_bytes": MIB}
         async with (
@@ -270,7 +272,7 @@ def test_idle_connections_are_closed_and_parked_requests_are_not_idle(loop_name:
 
 
 @on_both_loops
-def test_a_peer_that_takes_nothing_is_idle(loop_name: str) -> None:
+def test_client_that_reads_nothing_counts_as_idle(loop_name: str) -> None:
     async def main() -> None:
         def serve(exchange: Exchange, frame: memoryview) -> None:
             exchange.answer((bytes(32 * MIB),))
@@ -444,7 +446,7 @@ def test_several_listeners(loop_name: str) -> None:
 
 @needs_proc
 @on_both_loops
-def test_connections_that_come_and_go_leave_nothing(loop_name: str) -> None:
+def test_closed_connections_leak_no_descriptors(loop_name: str) -> None:
     async def main() -> None:
         async with serving(echo) as (server, port):
             gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.

@@ -92,7 +92,7 @@ def test_produces_pass_waiting_produces_and_answers_keep_their_order(loop_name: 
 
 
 @on_both_loops
-def test_a_produce_may_be_let_pass_later(loop_name: str) -> None:
+def test_produce_can_allow_pipelining_later(loop_name: str) -> None:
     async def main() -> None:
         service = Service()
         first, second = PRODUCE + b"validates first", PRODUCE + b"second"
@@ -138,7 +138,7 @@ def test_the_produces_in_flight_are_limited(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_no_answer_keeps_its_place_and_says_nothing(loop_name: str) -> None:
+def test_request_without_a_response_keeps_the_order(loop_name: str) -> None:
     async def main() -> None:
         service = Service()
         silent, loud = PRODUCE + b"silent passable", PRODUCE + b"loud passable"
@@ -155,7 +155,7 @@ def test_no_answer_keeps_its_place_and_says_nothing(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_what_waits_behind_a_request_in_progress_is_bounded(loop_name: str) -> None:
+def test_memory_for_queued_requests_is_bounded(loop_name: str) -> None:
     async def main() -> None:
         service = Service()
         parked = OTHER + b"parked"
@@ -179,7 +179,7 @@ def test_what_waits_behind_a_request_in_progress_is_bounded(loop_name: str) -> N
 
 
 @on_both_loops
-def test_a_peer_that_reads_nothing_is_not_served_on(loop_name: str) -> None:
+def test_server_stops_serving_a_client_that_reads_nothing(loop_name: str) -> None:
     async def main() -> None:
         served = 0
 
@@ -240,7 +240,7 @@ def test_muting_while_serving_stops_before_the_next_frame(loop_name: str) -> Non
 
 
 @on_both_loops
-def test_a_lost_connection_tells_who_waits(loop_name: str) -> None:
+def test_lost_connection_notifies_pending_exchanges(loop_name: str) -> None:
     async def main() -> None:
         service = Service()
         bodies = [PRODUCE + b"%d passable" % number for number in range(3)]
@@ -311,7 +311,7 @@ def test_an_exception_closes_its_connection_only(
 
 
 @on_both_loops
-def test_an_exchange_that_fails_large_is_told_it_is_lost(loop_name: str) -> None:
+def test_failing_handler_of_a_large_frame_is_notified_of_the_close(loop_name: str) -> None:
     """A large frame gets its own buffer, which takes a different code path."""
 
     async def main() -> None:

@@ -111,7 +111,7 @@ def test_a_slow_reader_gets_every_byte(loop_name: str, send_path: str, file: Loc
 
 @pytest.mark.parametrize("loop_name", list(LOOPS))
 @pytest.mark.parametrize("send_buffer_bytes", [-1, 65536])
-def test_answers_that_one_sendfile_takes_or_not(
+def test_responses_that_need_one_or_several_sendfile_calls(
     loop_name: str, send_buffer_bytes: int, file: LocalFile
 ) -> None:
     heads = [b"head", b"h" * 900_000, b"another"]
@@ -134,7 +134,7 @@ def test_answers_that_one_sendfile_takes_or_not(
 
 
 @every_way
-def test_many_connections_at_once(loop_name: str, send_path: str, file: LocalFile) -> None:
+def test_many_concurrent_connections(loop_name: str, send_path: str, file: LocalFile) -> None:
     async def main() -> None:
         def parts(frame: bytes) -> Sequence[Part]:
             number = frame[-1]
@@ -157,7 +157,7 @@ def test_many_connections_at_once(loop_name: str, send_path: str, file: LocalFil
 
 
 @every_way
-def test_answers_that_waited_for_their_turn(
+def test_responses_completed_out_of_order_are_sent_in_order(
     loop_name: str, send_path: str, file: LocalFile
 ) -> None:
     async def main() -> None:
@@ -184,7 +184,7 @@ def test_answers_that_waited_for_their_turn(
 
 
 @every_way
-def test_a_file_unlinked_and_closed_is_sent_on(
+def test_unlinked_and_closed_file_is_still_sent(
     loop_name: str, send_path: str, disk: LocalDisk, tmp_path: Path
 ) -> None:
     async def main() -> None:
@@ -254,7 +254,7 @@ def test_closing_in_the_middle_releases_everything(
 
 @every_way
 @pytest.mark.parametrize("when", ["before", "during"])
-def test_a_truncation_under_a_pin_closes_the_connection(
+def test_truncating_a_pinned_file_closes_the_connection(
     loop_name: str,
     send_path: str,
     when: str,
@@ -312,7 +312,7 @@ def test_a_region_beyond_the_file_closes_the_connection(
 
 
 @every_way
-def test_a_consumer_that_does_not_drain_costs_little(
+def test_consumer_that_does_not_read_uses_little_memory(
     loop_name: str, send_path: str, file: LocalFile
 ) -> None:
     async def main() -> None:

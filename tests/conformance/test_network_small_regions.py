@@ -53,7 +53,7 @@ def test_small_answers_to_a_slow_reader(loop_name: str, send_path: str, file: Lo
 
 @needs_proc
 @every_way
-def test_a_reset_between_small_answers_hurts_nobody_else(
+def test_reset_between_small_responses_does_not_affect_other_clients(
     loop_name: str, send_path: str, file: LocalFile
 ) -> None:
     async def main() -> None:

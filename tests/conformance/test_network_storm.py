@@ -90,7 +90,7 @@ async def storm(port: int, seed: int, rounds: int) -> None:
 @needs_proc
 @pytest.mark.parametrize("loop_name", list(LOOPS))
 @pytest.mark.parametrize("send_path", ["write", "sendfile", "auto"])
-def test_a_storm_leaves_nothing_behind(
+def test_random_traffic_leaks_nothing(
     loop_name: str, send_path: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level("CRITICAL", "minikafka.network")

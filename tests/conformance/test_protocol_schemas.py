@@ -148,7 +148,7 @@ def test_every_schema_has_a_class_and_no_class_lacks_a_schema() -> None:
     assert {schema["name"] for schema in read_schemas()} == set(message_classes())
 
 
-def test_the_api_table_is_the_schemas() -> None:
+def test_api_table_matches_the_schemas() -> None:
     requests = {s["apiKey"]: s for s in read_schemas() if s["type"] == "request"}
     assert set(requests) == set(ApiKey)
     for key in ApiKey:

@@ -128,7 +128,7 @@ def test_batches_rebuilt_from_their_records_are_the_same_bytes(name: str) -> Non
 
 
 @FILES
-def test_a_leader_takes_them_as_they_are(name: str) -> None:
+def test_leader_accepts_kafkas_batches_unchanged(name: str) -> None:
     data = bytes_of(name)
     for position, header in walk(data):
         whole = header.record_count == header.last_offset_delta + 1

@@ -23,7 +23,7 @@ def delivery_error(bootstrap: str, topic: str) -> str | None:
     return None if errors[0] is None else errors[0].name()
 
 
-def test_rights_are_given_listed_and_taken(tmp_path: Path) -> None:
+def test_acls_are_added_listed_enforced_and_removed(tmp_path: Path) -> None:
     with RunningBroker(tmp_path, SETTINGS) as broker:
         at = ("--bootstrap-server", broker.bootstrap)
         shop = ("--topic", "shop.", "--resource-pattern-type", "prefixed")

@@ -64,7 +64,7 @@ def test_the_quorum_is_described(at: tuple[str, str], broker: RunningBroker) -> 
     assert int(end_offset) >= int(status["HighWatermark"])
 
 
-def test_leaders_are_where_they_belong(at: tuple[str, str], orders: str) -> None:
+def test_leader_election_is_a_no_op_on_one_node(at: tuple[str, str], orders: str) -> None:
     def elect(*arguments: str) -> tuple[str, ...]:
         return ("kafka-leader-election", *at, "--election-type", *arguments)
 
@@ -75,7 +75,7 @@ def test_leaders_are_where_they_belong(at: tuple[str, str], orders: str) -> None
     assert "No such topic as nope" in said
 
 
-def test_a_reassignment_to_where_it_is_is_complete(
+def test_reassignment_to_the_current_replicas_completes(
     at: tuple[str, str], orders: str, tmp_path: Path
 ) -> None:
     def reassign(*arguments: str) -> tuple[str, ...]:
@@ -96,7 +96,7 @@ def test_a_reassignment_to_where_it_is_is_complete(
     assert "7" in refused(*reassign("--execute", *file))
 
 
-def test_features_stay_within_what_is_served(at: tuple[str, str]) -> None:
+def test_unsupported_feature_levels_are_rejected(at: tuple[str, str]) -> None:
     shown = dict(
         re.findall(
             r"^Feature: (\S+)\s.*FinalizedVersionLevel: (\S+)",
@@ -168,7 +168,7 @@ def test_configs_of_all_resources_are_listed(at: tuple[str, str], orders: str) -
     assert "Dynamic configs for group workers are:" in described("groups")
 
 
-def test_the_cluster_tells_who_it_is(at: tuple[str, str], broker: RunningBroker) -> None:
+def test_cluster_id_and_endpoints_are_shown(at: tuple[str, str], broker: RunningBroker) -> None:
     assert re.fullmatch(r"Cluster ID: [\w-]{22}\n", tool("kafka-cluster", "cluster-id", *at))
     _, line = tool("kafka-cluster", "list-endpoints", *at).strip().split("\n")
     assert line.split() == ["0", broker.host, str(broker.port), "null", "unfenced", "broker"]
@@ -176,7 +176,9 @@ def test_the_cluster_tells_who_it_is(at: tuple[str, str], broker: RunningBroker)
     assert "Broker ID 99 is not currently registered" in said
 
 
-def test_producers_are_shown_and_acls_are_not(at: tuple[str, str], orders: str) -> None:
+def test_producers_are_described_and_acls_need_an_authorizer(
+    at: tuple[str, str], orders: str
+) -> None:
     tool(
         *("kafka-producer-perf-test", "--topic", orders, "--num-records", "100"),
         *("--record-size", "10", "--throughput", "-1", *at),

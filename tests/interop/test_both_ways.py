@@ -210,7 +210,7 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
 
 
 @pytest.mark.parametrize(("first", "second", "ending"), WAYS)
-def test_a_directory_changes_hands(
+def test_brokers_take_turns_on_one_directory(
     broker: RunningBroker, first: Software, second: Software, ending: str
 ) -> None:
     broker.software = first

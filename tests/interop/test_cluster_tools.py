@@ -81,7 +81,7 @@ def in_sync(described: dict[str, str]) -> set[int]:
     return set(map(int, described["Isr"].split(",")))
 
 
-def test_a_cluster_that_is_whole(tools: Tools) -> None:
+def test_healthy_cluster(tools: Tools) -> None:
     cluster = tools.cluster
     everybody = set(cluster.node_ids)
     described = tools.topics()
@@ -167,7 +167,7 @@ def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> N
     assert in_sync(partition) == set(target)
 
 
-def test_a_dead_node_is_forgotten_until_it_returns(tools: Tools) -> None:
+def test_dead_node_is_unregistered_and_registers_again(tools: Tools) -> None:
     cluster, victim = tools.cluster, tools.victim
     victim.kill()
     cluster.wait_in_sync(LED, count=2)

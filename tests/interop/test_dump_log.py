@@ -99,7 +99,7 @@ def test_the_metadata_log_is_in_kafkas_own_records(stopped: tuple[RunningBroker,
     assert "LeaderChange" in said
 
 
-def test_damage_would_be_seen(stopped: tuple[RunningBroker, int], tmp_path: Path) -> None:
+def test_corrupted_segment_is_reported(stopped: tuple[RunningBroker, int], tmp_path: Path) -> None:
     broker, _ = stopped
     damaged = tmp_path / segment_files(broker.log_dir, TOPIC)[0].name
     shutil.copy(segment_files(broker.log_dir, TOPIC)[0], damaged)

@@ -33,7 +33,7 @@ def rows(table: str) -> list[list[str]]:
     return lines[[line[0] for line in lines].index("GROUP") + 1 :]
 
 
-def test_kcat_shares_a_topic_and_goes_on_where_it_was(broker: RunningBroker) -> None:
+def test_kcat_group_resumes_at_its_committed_offsets(broker: RunningBroker) -> None:
     create_with_lines(broker, "kcat-topic", 100)
     assert sorted(kcat_group(broker, "kcat-group", "kcat-topic")) == sorted(
         f"line {n}" for n in range(100)
@@ -62,7 +62,7 @@ def test_the_console_consumer_reads_as_a_group(broker: RunningBroker) -> None:
     assert {row[5] for row in found} == {"0"}
 
 
-def test_the_group_tool_tells_the_truth_resets_and_deletes(broker: RunningBroker) -> None:
+def test_group_tool_describes_resets_and_deletes(broker: RunningBroker) -> None:
     create_with_lines(broker, "told-topic", 24)
     member = start_python_member("confluent-kafka", broker.bootstrap, "told", "told-topic")
     try:

@@ -40,7 +40,7 @@ def test_topics_are_created_described_grown_listed_deleted(at: tuple[str, str]) 
     assert topics("--list").split() == ["orders"]
 
 
-def test_topic_mistakes_are_told_in_kafkas_words(at: tuple[str, str]) -> None:
+def test_topic_errors_have_kafkas_messages(at: tuple[str, str]) -> None:
     tool("kafka-topics", *at, "--create", "--topic", "twice", "--partitions", "2")
     create = ("kafka-topics", *at, "--create", "--topic")
     assert "Topic 'twice' already exists" in refused(*create, "twice")
@@ -127,7 +127,9 @@ def test_every_advertised_api_is_known_to_kafka(at: tuple[str, str]) -> None:
     assert "UNKNOWN" not in said
 
 
-def test_console_producer_and_consumer_meet(at: tuple[str, str], broker: RunningBroker) -> None:
+def test_console_consumer_reads_what_the_console_producer_wrote(
+    at: tuple[str, str], broker: RunningBroker
+) -> None:
     tool("kafka-topics", *at, "--create", "--topic", "console")
     sent = [Keyed(f"schlüssel {n}".encode(), f"wert {n} €".encode()) for n in range(40)]
     console = JavaConsole()

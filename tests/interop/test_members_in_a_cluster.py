@@ -121,12 +121,12 @@ def tell(cluster: RunningCluster, rounds: int, each: int) -> None:
         story.close()
 
 
-def test_groups_of_every_client_live_through_the_death_of_every_node(
+def test_groups_of_every_client_survive_the_kill_of_each_node(
     cluster: RunningCluster,
 ) -> None:
     tell(cluster, rounds=1, each=1)
 
 
 @pytest.mark.mixed
-def test_the_same_five_times_with_two_members_each(cluster: RunningCluster) -> None:
+def test_groups_of_two_members_survive_five_rounds_of_kills(cluster: RunningCluster) -> None:
     tell(cluster, rounds=LONG_ROUNDS, each=2)

@@ -313,5 +313,5 @@ def stories(
 
 
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
-def test_the_story(library: Library, stories: dict[Library, Future[None]]) -> None:
+def test_group_life_cycle(library: Library, stories: dict[Library, Future[None]]) -> None:
     stories[library].result()

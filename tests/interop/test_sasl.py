@@ -76,7 +76,7 @@ def java_options(bootstrap: str, mechanism: str, entry: str, directory: Path) ->
 
 
 @pytest.mark.parametrize("mechanism", JAAS)
-def test_every_client_logs_in(bootstrap: str, mechanism: str, tmp_path: Path) -> None:
+def test_every_client_authenticates(bootstrap: str, mechanism: str, tmp_path: Path) -> None:
     topic = mechanism.lower()
     options = java_options(bootstrap, mechanism, JAAS[mechanism], tmp_path)
     java.tool("kafka-topics", *options, "--create", "--topic", topic)
@@ -106,7 +106,7 @@ def test_every_client_logs_in(bootstrap: str, mechanism: str, tmp_path: Path) ->
     assert java.tool("kafka-get-offsets", *options, "--topic", topic).strip() == f"{topic}:0:3"
 
 
-def test_kafkas_tool_makes_a_token_that_java_logs_in_with(bootstrap: str, tmp_path: Path) -> None:
+def test_delegation_token_from_kafkas_tool_authenticates(bootstrap: str, tmp_path: Path) -> None:
     def tokens(*arguments: str) -> str:
         options = java_options(bootstrap, "PLAIN", JAAS["PLAIN"], tmp_path)
         return java.tool("kafka-delegation-tokens", *options, *arguments)
@@ -122,7 +122,7 @@ def test_kafkas_tool_makes_a_token_that_java_logs_in_with(bootstrap: str, tmp_pa
     assert token_id not in tokens("--describe")
 
 
-def test_kafka_configs_makes_and_deletes_a_user(bootstrap: str, tmp_path: Path) -> None:
+def test_kafka_configs_creates_and_deletes_a_user(bootstrap: str, tmp_path: Path) -> None:
     def configs(*arguments: str) -> str:
         options = java_options(bootstrap, "PLAIN", JAAS["PLAIN"], tmp_path)
         user = ["--entity-type", "users", "--entity-name", "dave"]

@@ -227,7 +227,7 @@ async def test_subject_name_strategies(registry: SchemaRegistry) -> None:
     assert {"shop.Named", "t-shop.Named", "t-key"} <= set(await registry.list_subjects())
 
 
-async def test_an_unknown_id_is_the_records_fault_and_a_wrong_url_is_not(url: str) -> None:
+async def test_unknown_id_is_a_record_error_and_wrong_url_is_a_registry_error(url: str) -> None:
     data = (999_999).to_bytes(5)
     with pytest.raises(ValueError, match="schema id 999999 is unknown"):
         await read(AvroDeserializer(SchemaRegistry(url, max_lag_ms=0)), data)
@@ -237,7 +237,7 @@ async def test_an_unknown_id_is_the_records_fault_and_a_wrong_url_is_not(url: st
         await read(AvroDeserializer(SchemaRegistry(f"{url}/wrong")), data)
 
 
-async def test_the_example_of_the_manual(
+async def test_example_from_the_documentation(
     url: str, broker: RunningBroker, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await load_examples("client/serializers.md").with_avro(broker.bootstrap, url)

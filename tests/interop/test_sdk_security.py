@@ -165,7 +165,7 @@ on_both_loops = pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["
 
 @on_both_loops
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_records_go_in_and_out(kafka: Secured, case: str, run: Any) -> None:
+def test_records_round_trip(kafka: Secured, case: str, run: Any) -> None:
     listener, given = ACCEPTED[case]
     address, options, topic = kafka.addresses[listener], kafka.options(**given), f"t{new_id()}"
     value = bytes(range(256)) * 2000  # This spans many TLS records.
@@ -190,7 +190,7 @@ def test_the_error_says_what_is_wrong(kafka: Secured, case: str, run: Any) -> No
     assert PASSWORD not in str(raised.value)
 
 
-async def test_a_broker_that_only_hangs_up_is_explained(kafka: Secured) -> None:
+async def test_silent_disconnect_is_explained(kafka: Secured) -> None:
     async def expect(listener: str, text: str, **options: Any) -> None:
         with pytest.raises(Timeout, match=text):
             await Admin(kafka.addresses[listener], connect_timeout_ms=1500, **options).start()
@@ -212,7 +212,7 @@ async def test_the_host_name_is_verified_unless_that_is_turned_off(kafka: Secure
         assert (await admin.describe_cluster()).nodes
 
 
-async def test_a_missing_right_is_an_authorization_error(kafka: Secured) -> None:
+async def test_missing_acl_is_an_authorization_error(kafka: Secured) -> None:
     address = kafka.addresses["BRIEF"]
     guest = {**CLEAR, "sasl_username": "guest", "sasl_password": "guest"}
     async with Admin(address, **guest) as admin:
@@ -289,7 +289,7 @@ def test_the_command_reads_a_client_properties_file(kafka: Secured, tmp_path: Pa
     assert "user 'alice' was rejected" in refused.stderr
 
 
-async def test_the_examples_of_the_manual(kafka: Secured, tmp_path: Path) -> None:
+async def test_examples_from_the_documentation(kafka: Secured, tmp_path: Path) -> None:
     page, ca = load_examples("client/security.md"), kafka.directory / "ca.pem"
     (tmp_path / "token").write_text(jwt(600))
     await page.with_password(kafka.addresses["SASL"], ca, PASSWORD)

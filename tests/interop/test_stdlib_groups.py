@@ -227,7 +227,7 @@ def test_every_line_is_read_once_per_committed_position(
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_each_member_did_a_part_and_none_all(
+def test_every_member_processed_some_but_not_all_lines(
     groups: Groups, client: str, lines: list[Keyed]
 ) -> None:
     """Otherwise, leaving and killing members would prove nothing."""
@@ -238,7 +238,7 @@ def test_each_member_did_a_part_and_none_all(
 
 
 @pytest.mark.parametrize(("shift", "fault"), [(0, None), (-100, "begun"), (100, "by nobody")])
-def test_a_commit_that_is_lost_or_made_up_is_found(
+def test_lost_or_spurious_commit_is_detected(
     broker: RunningBroker, shift: int, fault: str | None
 ) -> None:
     """Moving the committed offset between two members must make the check fail."""

@@ -67,7 +67,7 @@ def by_key(records: Sequence[Keyed] | Sequence[Stored]) -> dict[bytes | None, li
     return grouped
 
 
-def test_the_corpus_is_worth_the_name() -> None:
+def test_corpus_is_large_and_has_empty_lines() -> None:
     lines = corpus.lines()
     assert len(lines) > 200_000
     assert sum(len(line.value or b"") for line in lines) > 8_000_000

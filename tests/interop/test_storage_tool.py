@@ -36,7 +36,7 @@ def both(host: ToolHost, *words: str) -> tuple[tuple[int, str], tuple[int, str]]
     return theirs, (code, printed.getvalue().replace("minikafka storage: ", ""))
 
 
-def test_releases_begin_with_the_same_features(host: ToolHost) -> None:
+def test_releases_map_to_the_same_features(host: ToolHost) -> None:
     theirs, ours = both(host, "version-mapping")
     assert ours == theirs
     for release in (*RELEASES.split(), *LATER_RELEASES.split()):
@@ -44,7 +44,7 @@ def test_releases_begin_with_the_same_features(host: ToolHost) -> None:
         assert ours == theirs
 
 
-def test_levels_need_the_same_of_others(host: ToolHost) -> None:
+def test_feature_dependencies_are_the_same(host: ToolHost) -> None:
     levels = [
         f"{name}={level}"
         for name, (lowest, highest) in SUPPORTED.items()
@@ -55,7 +55,7 @@ def test_levels_need_the_same_of_others(host: ToolHost) -> None:
         assert ours == theirs
 
 
-def test_first_users_are_the_same_records(host: ToolHost, tmp_path: Path) -> None:
+def test_initial_scram_users_are_the_same_records(host: ToolHost, tmp_path: Path) -> None:
     users = (
         'SCRAM-SHA-256=[name=alice,iterations=8192,salt="c2FsdA==",password="alice=secret"]',
         "SCRAM-SHA-512=[name=älice,salt=c2FsdA,password=ä b]",

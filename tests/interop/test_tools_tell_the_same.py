@@ -11,7 +11,7 @@ from long_runs.tool_comparison.recorded import differences, read
 from long_runs.tool_comparison.story import tell
 
 
-def test_tools_tell_the_same_of_a_cluster(tmp_path: Path) -> None:
+def test_tools_print_the_same_as_for_kafka(tmp_path: Path) -> None:
     with ToolHost() as tools:
         ours = tell(target(), tmp_path / "cluster", tools)
     found, _ = differences(read(), ours)

@@ -79,7 +79,7 @@ async def test_advertised_addresses_that_are_mixed_up(tmp_path: Path) -> None:
         assert codes(report) == ["listener-missing"]
 
 
-async def test_empty_voters_that_have_elected_each_other(tmp_path: Path) -> None:
+async def test_empty_voters_that_formed_their_own_quorum(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path)
     old, *new = cluster.nodes
     old.configure({"controller.quorum.voters": old.as_voter})

@@ -15,7 +15,7 @@ EARLIER_RELEASE = "be63304"
 UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
 
 
-async def test_a_node_is_watched_and_gets_other_disks() -> None:
+async def test_monitoring_a_node_and_changing_its_disks() -> None:
     with machines(1) as (machine,):
         machine.set_up()
         await write_orders(machine, b"first")
@@ -40,14 +40,14 @@ def verify_unit(machine: Machine) -> None:
     assert (done.returncode, [line for line in lines if "minikafka" in line]) == (0, [])
 
 
-def test_systemd_takes_the_unit() -> None:
+def test_systemd_accepts_the_unit() -> None:
     with machines(1) as (machine,):
         machine.set_up()
         verify_unit(machine)
 
 
 @pytest.mark.parametrize("quorum", ["bootstrap.servers=", "voters=1@"])
-async def test_one_node_becomes_three_which_survive_the_first(quorum: str) -> None:
+async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str) -> None:
     heading = "From one node to three"
     with machines(3) as (first, *others):
         first.borrow_software()
@@ -70,7 +70,7 @@ async def test_one_node_becomes_three_which_survive_the_first(quorum: str) -> No
         await assert_orders(others[0], b"alone", b"three", b"two")
 
 
-async def test_a_whole_cluster_is_taken_back() -> None:
+async def test_whole_cluster_is_backed_up_and_restored() -> None:
     heading = "From one node to three"
     with machines(3) as (first, *others):
         for machine in (first, *others):

@@ -52,7 +52,7 @@ PIECES = ["hush", "A {", "m required ", "hush=", "${hush}", *"\"'\\/*;={} \n"]
 
 @seed(3)
 @given(st.lists(st.sampled_from(PIECES), max_size=12).map("".join))
-def test_any_text_is_read_or_refused_without_a_word_of_it(text: str) -> None:
+def test_parse_errors_never_quote_the_text(text: str) -> None:
     for read in (read_entry, lambda text: read_sections(text, {})):
         try:
             said = repr(read(text))
@@ -79,6 +79,6 @@ def test_only_a_file_has_system_properties() -> None:
         ('A { m required a="${unset}"; };', "KAFKA_OPTS"),
     ],
 )
-def test_a_mistake_is_named(text: str, said: str) -> None:
+def test_syntax_errors_are_explained(text: str, said: str) -> None:
     with pytest.raises(JaasError, match=said):
         read_sections(text, {})

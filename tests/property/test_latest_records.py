@@ -134,7 +134,7 @@ def test_the_newest_record_of_each_key_counts(log: list[Commit | End], committed
     assert replayed(entries, [*committed]) == compacted([*log, *ends])
 
 
-def test_batches_with_the_same_keys_replace_each_other_unopened() -> None:
+def test_batches_with_the_same_keys_are_superseded_without_decoding() -> None:
     commits = [
         Commit([(group + b"-0", b"%08d" % number), (group + b"-1", b"%08d" % number)])
         for number in range(100)
@@ -145,7 +145,7 @@ def test_batches_with_the_same_keys_replace_each_other_unopened() -> None:
     assert replayed(entries) == dict.fromkeys((b"g-0", b"g-1", b"h-0", b"h-1"), b"00000099")
 
 
-def test_a_batch_of_the_same_size_may_have_its_keys_elsewhere() -> None:
+def test_batches_of_equal_size_may_have_keys_at_different_positions() -> None:
     long = b"1" * 20
     first_is_long = Commit([(b"a", long), (b"b", b"")])
     second_is_long = Commit([(b"a", b""), (b"b", long)])

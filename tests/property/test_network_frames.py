@@ -46,7 +46,7 @@ def close(server: Server, wires: list[Wire]) -> None:
     sizes=st.lists(SIZES, min_size=1, max_size=12),
     cuts=st.lists(st.integers(1, 300_000), min_size=1, max_size=20),
 )
-def test_frames_cut_anywhere_come_out_the_same(sizes: list[int], cuts: list[int]) -> None:
+def test_frames_split_anywhere_arrive_intact(sizes: list[int], cuts: list[int]) -> None:
     async def main() -> None:
         bodies = [body_of(number, size) for number, size in enumerate(sizes)]
         seen: list[bytes] = []

@@ -99,7 +99,7 @@ def test_hostile_lengths_allocate_nothing(pattern: bytes) -> None:
 
 @settings(max_examples=200)
 @given(st.binary(max_size=80))
-def test_heads_of_frames_and_records(data: bytes) -> None:
+def test_random_request_headers_and_record_prefixes(data: bytes) -> None:
     with contextlib.suppress(ProtocolError):
         split_request(data)
     with contextlib.suppress(ProtocolError):

@@ -36,7 +36,7 @@ def other_than(cluster: SimulatedQuorum, *excluded: SimulatedNode) -> SimulatedN
     )
 
 
-def test_three_hosts_elect_and_replicate_to_an_observer_too() -> None:
+def test_three_voters_elect_a_leader_and_replicate_to_an_observer() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         leader = await cluster.elect()
@@ -68,7 +68,7 @@ def test_a_cold_start_and_the_loss_of_a_leader_take_less_than_a_second() -> None
         simulate(seed, scenario)
 
 
-def test_a_leader_that_stops_hands_over_at_once() -> None:
+def test_stopping_leader_hands_over_immediately() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         leader = await cluster.elect()
@@ -82,7 +82,7 @@ def test_a_leader_that_stops_hands_over_at_once() -> None:
     simulate(1, scenario)
 
 
-def test_who_waits_at_a_leader_that_is_cut_off_is_told_and_its_controller_forgets() -> None:
+def test_isolated_leader_fails_pending_writes_and_rolls_back_its_controller() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         network = cluster.loop.network
         cluster.start()
@@ -119,7 +119,7 @@ def test_who_waits_at_a_leader_that_is_cut_off_is_told_and_its_controller_forget
     simulate(1, scenario)
 
 
-def test_who_was_away_long_gets_a_snapshot_and_hears_what_has_changed() -> None:
+def test_lagging_nodes_load_a_snapshot_and_publish_the_changes() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         network = cluster.loop.network
         cluster.start()
@@ -160,7 +160,7 @@ def test_who_was_away_long_gets_a_snapshot_and_hears_what_has_changed() -> None:
     simulate(1, scenario, observers=1, **SHORT_LOGS)
 
 
-def test_everything_is_found_again_after_all_have_lost_power() -> None:
+def test_state_survives_a_power_loss_on_all_nodes() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         await cluster.elect()
@@ -228,10 +228,10 @@ def describe(cluster: SimulatedQuorum, leader: SimulatedNode) -> Any:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_storm_breaks_no_promise(seed: int) -> None:
+def test_invariants_hold_under_random_faults(seed: int) -> None:
     assert simulate(seed, storm, observers=1).acknowledged
 
 
 @pytest.mark.parametrize("seed", range(8, 13))
-def test_a_storm_on_short_logs_breaks_no_promise(seed: int) -> None:
+def test_invariants_hold_under_random_faults_with_frequent_snapshots(seed: int) -> None:
     assert simulate(seed, storm, observers=1, **SHORT_LOGS).acknowledged

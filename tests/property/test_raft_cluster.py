@@ -10,20 +10,20 @@ SEEDS = 60
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_storm(seed: int) -> None:
+def test_random_faults(seed: int) -> None:
     cluster = storm(seed)
     settle(cluster)
     assert batch_count(cluster) > 0
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_storm_while_voters_change(seed: int) -> None:
+def test_random_faults_while_voters_change(seed: int) -> None:
     cluster = storm_with_changes(seed)
     settle(cluster)
     assert batch_count(cluster) > 0
 
 
-def test_storm_while_configured_voters_become_records() -> None:
+def test_random_faults_during_an_upgrade_to_a_dynamic_quorum() -> None:
     upgraded = 0
     for seed in range(30):
         cluster = storm_over_an_upgrade(seed)
@@ -44,7 +44,7 @@ def test_a_cold_start_takes_no_election_timeout() -> None:
         assert cluster.leader() is not None, f"seed {seed}"
 
 
-def test_who_only_follows_finds_the_next_leader_as_soon_as_there_is_one() -> None:
+def test_observers_find_a_new_leader_quickly() -> None:
     """Otherwise, brokers' requests to the controller would wait for the 2 s fetch timeout."""
     slowest = 0
     for seed in range(30):

@@ -73,7 +73,7 @@ def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
 
 @given(bodies())
 @settings(max_examples=150)
-def test_sound_bodies(body: tuple[bytes, int]) -> None:
+def test_valid_bodies(body: tuple[bytes, int]) -> None:
     data, count = body
     expected = plainly(data, count)
     assert not isinstance(expected, str)
@@ -82,7 +82,7 @@ def test_sound_bodies(body: tuple[bytes, int]) -> None:
 
 @given(bodies(), st.data())
 @settings(max_examples=300)
-def test_mangled_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
+def test_corrupted_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
     mangled, count = bytearray(body[0]), body[1]
     for _ in range(data.draw(st.integers(0, 3))):
         at = data.draw(st.integers(0, len(mangled) - 1))

@@ -106,7 +106,7 @@ def mangled(draw: st.DrawFn) -> bytes:
 
 @given(mangled(), RULES, st.integers(3, 13))
 @settings(max_examples=500)
-def test_mangled_bytes_meet_kafka_errors_only(
+def test_corrupted_batches_raise_only_kafka_errors(
     data: bytes, rules: ProduceRules, version: int
 ) -> None:
     payload = memoryview(bytearray(data))
@@ -127,7 +127,7 @@ def test_mangled_bytes_meet_kafka_errors_only(
 
 @given(st.binary(max_size=300), st.integers(3, 13))
 @settings(max_examples=200)
-def test_any_bytes_meet_kafka_errors_only(data: bytes, version: int) -> None:
+def test_random_bytes_raise_only_kafka_errors(data: bytes, version: int) -> None:
     with pytest.raises(KafkaError):
         validate(require_one_batch(memoryview(bytearray(data)), version), ProduceRules(), WALL_MS)
 

@@ -31,7 +31,7 @@ def stored(text: str, *, is_key: bool) -> str:
 
 
 @given(st.dictionaries(st.text(LETTERS, min_size=1), st.text(LETTERS)), st.sampled_from("=: "))
-def test_what_java_stores_reads_back(values: dict[str, str], separator: str) -> None:
+def test_properties_written_by_java_are_parsed(values: dict[str, str], separator: str) -> None:
     text = "".join(
         f"{stored(key, is_key=True)}{separator}{stored(value, is_key=False)}\n"
         for key, value in values.items()
@@ -48,7 +48,7 @@ def test_any_text_is_read_or_refused(text: str) -> None:
 
 
 @given(st.sampled_from(KEYS), st.text(max_size=12) | st.integers().map(str))
-def test_any_value_is_taken_or_refused_with_its_key(key: str, text: str) -> None:
+def test_any_value_is_accepted_or_rejected_with_its_key(key: str, text: str) -> None:
     declared = find_setting(key)
     assert declared is not None
     refused, value = None, None

@@ -179,7 +179,7 @@ class World:
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_ranges_fare_as_single_records_would_until_all_are_finished(seed):
+def test_ranges_behave_like_single_records_until_all_are_finished(seed):
     world = World(seed)
     steps = {
         world.fetch: 30,
@@ -203,7 +203,7 @@ batches = st.builds(StateBatch, offsets, offsets, st.sampled_from([0, 2, 4]), st
 
 
 @given(st.lists(batches, max_size=8), offsets)
-def test_of_each_offset_the_highest_count_and_then_state_remains(written, start_offset):
+def test_merge_keeps_the_highest_delivery_count_and_then_state(written, start_offset):
     expected = {}
     for first, last, state, count in written:
         for n in range(max(first, start_offset), last + 1):

@@ -52,7 +52,7 @@ def disturb(bench: Bench, random: Random, threads: list[Thread], name: str) -> N
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_no_task_has_two_owners_and_the_group_comes_to_rest(seed: int) -> None:
+def test_no_task_has_two_owners_and_the_group_becomes_stable(seed: int) -> None:
     random, bench = Random(seed), Bench()
     for name, size in (("t", 5), ("log", 5), ("u", 2)):
         bench.add_topic(name, size)

@@ -90,7 +90,7 @@ parts = st.dictionaries(st.sampled_from(list(OIDS)), values, min_size=1, max_siz
 @seeded
 @thorough
 @given(st.lists(parts, max_size=4))
-def test_a_subject_reads_back_and_so_is_nobody_elses(name: list[dict[str, str]]) -> None:
+def test_subject_round_trips_and_cannot_be_forged(name: list[dict[str, str]]) -> None:
     """Another library parses the text, which shows that no value can forge a part of the name."""
 
     def attribute(oid: str, value: str) -> bytes:
@@ -107,7 +107,9 @@ TOKENS = [*"()[]^$.*+?|-&,ab1", "(?i)", "(?:", "(?<n>", r"\p{Alpha}", r"\Q", r"\
 @seeded
 @thorough
 @given(st.lists(st.sampled_from(TOKENS), max_size=8), st.text("$01{n}\\a", max_size=5))
-def test_any_rule_is_taken_or_refused(pattern: list[str], replacement: str) -> None:
+def test_any_mapping_rule_is_accepted_or_rejected_cleanly(
+    pattern: list[str], replacement: str
+) -> None:
     with suppress(SecurityConfigError):
         mapper = SslPrincipalMapper(f"RULE:{''.join(pattern)}/{replacement}/,DEFAULT")
         assert all(mapper.name_of(subject) is not None for subject in ("", "a", "ab1"))

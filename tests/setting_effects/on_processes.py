@@ -115,7 +115,7 @@ TRIALS = [
 
 @pytest.mark.parametrize("software", Software, ids=lambda software: software.name.lower())
 @pytest.mark.parametrize(("probes", "altered"), TRIALS)
-def test_the_settings_act(probes, altered, software, tmp_path):
+def test_settings_take_effect(probes, altered, software, tmp_path):
     if software is Software.APACHE and probes is CLUSTERS["throttles"] and not altered:
         pytest.skip("Apache Kafka 4.3 ignores replication throttles in its file")
     Trial(*probes, altered=altered).run_processes(software, tmp_path)

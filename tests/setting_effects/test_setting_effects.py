@@ -65,27 +65,27 @@ OF_TLS = {*SslSettings.declarations, "security.inter.broker.protocol"}
 
 
 @pytest.mark.parametrize("name", PROBES)
-def test_the_settings_act(name):
+def test_settings_take_effect(name):
     Trial(PROBES[name]).simulate()
 
 
 @pytest.mark.parametrize("name", [name for name in PROBES if PROBES[name].is_dynamic])
-def test_the_settings_act_when_altered(name):
+def test_settings_take_effect_when_altered(name):
     Trial(PROBES[name], altered=True).simulate()
 
 
 @pytest.mark.parametrize("key", BY_SETTING)
-def test_a_setting_that_is_ignored_is_noticed(key):
+def test_probe_fails_without_its_setting(key):
     with pytest.raises(ExceptionGroup) as failures:
         Trial(BY_SETTING[key].without(key)).simulate()
     assert failures.group_contains(AssertionError)
 
 
-def test_tuned_parts_hold_their_values():
+def test_tuning_settings_reach_their_components():
     Trial(tuning.tuned_parts).simulate()
 
 
-def test_none_is_forgotten():
+def test_every_setting_has_a_test():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
         tuning.HELD_AT, NOT_IN_KAFKA, OF_QUOTAS, OF_LOGINS, OF_RIGHTS, OF_TLS

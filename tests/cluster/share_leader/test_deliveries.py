@@ -30,7 +30,7 @@ async def test_a_worker_gets_whole_batches_or_exactly_its_limit(queue, world):
 
 
 @queue_scenario()
-async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(queue, world):
+async def test_acknowledgements_for_a_partition_apply_atomically(queue, world):
     await queue.create()
     await queue.put(5, 5)
     one, other = await queue.worker(), await queue.worker()
@@ -44,7 +44,7 @@ async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(qu
 
 
 @queue_scenario()
-async def test_a_session_counts_requests_and_ends_with_its_connection(queue, world):
+async def test_share_session_checks_epochs_and_ends_with_its_connection(queue, world):
     await queue.create()
     await queue.put(3)
     one, other = await queue.worker(), await queue.worker()
@@ -62,7 +62,7 @@ async def test_a_session_counts_requests_and_ends_with_its_connection(queue, wor
 
 
 @queue_scenario()
-async def test_the_lock_of_one_record_is_renewed_and_that_of_the_other_ends(queue, world):
+async def test_renewed_lock_is_kept_while_the_other_expires(queue, world):
     await queue.create(record_lock_duration_ms=3000)
     await queue.put(2)
     one, other = await queue.worker(), await queue.worker()
@@ -75,7 +75,7 @@ async def test_the_lock_of_one_record_is_renewed_and_that_of_the_other_ends(queu
 
 
 @queue_scenario()
-async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
+async def test_poison_record_does_not_archive_its_neighbours(queue, world):
     await queue.create()
     await queue.put(16)
     worker, with_poison, done = await queue.worker(), [], []
@@ -90,7 +90,7 @@ async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
 
 
 @queue_scenario()
-async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world):
+async def test_read_committed_group_gets_no_aborted_records(queue, world):
     await queue.create(isolation_level="read_committed")
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         for end in (producer.abort_transaction, producer.commit_transaction):
@@ -106,7 +106,7 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
 
 
 @queue_scenario()
-async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
+async def test_acknowledgements_in_a_fetch_free_the_window_for_that_fetch(queue, world):
     """In KAFKA-19227, such a fetch waited for its full timeout."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(60, 60, 60)
@@ -118,7 +118,7 @@ async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
 
 
 @queue_scenario()
-async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
+async def test_gaps_in_the_stored_state_are_delivered(queue, world):
     """Records that were acquired but never stored leave gaps in the state (KAFKA-18494)."""
     await queue.create()
     await queue.put(10, 10)
@@ -128,7 +128,7 @@ async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
 
 
 @queue_scenario()
-async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world):
+async def test_stored_window_of_finished_records_does_not_block_delivery(queue, world):
     """In KAFKA-17210, finished records blocked the window, and an empty fetch got no response."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(150, 5)
@@ -139,7 +139,7 @@ async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world
 
 
 @queue_scenario()
-async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(queue, world):
+async def test_expired_lock_below_the_log_start_is_not_redelivered(queue, world):
     """This is a regression test for KAFKA-19476."""
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(5, 5)
@@ -155,7 +155,7 @@ async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(q
 
 
 @queue_scenario()
-async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
+async def test_lock_expiry_in_the_last_attempt_archives_the_record(queue, world):
     """In KAFKA-19476, the record was delivered once more."""
     await queue.create(record_lock_duration_ms=1000, delivery_count_limit=2)
     await queue.put(1)
@@ -166,7 +166,7 @@ async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
 
 
 @queue_scenario()
-async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world):
+async def test_record_limit_spans_all_partitions_and_they_take_turns(queue, world):
     """This is a regression test for KAFKA-19018."""
     await queue.create(NewTopic(world.name, 2))
     worker = await queue.worker()
@@ -183,7 +183,7 @@ async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world)
 
 
 @queue_scenario()
-async def test_a_fetch_below_its_min_bytes_acquires_when_its_time_is_up(queue, world):
+async def test_fetch_below_min_bytes_acquires_records_at_its_timeout(queue, world):
     await queue.create()
     worker, loop = await queue.worker(), asyncio.get_running_loop()
     await worker.fetch(max_wait_ms=1000)
@@ -194,7 +194,7 @@ async def test_a_fetch_below_its_min_bytes_acquires_when_its_time_is_up(queue, w
 
 
 @queue_scenario()
-async def test_the_coordinator_fences_and_merges(queue, world):
+async def test_share_coordinator_fences_old_epochs_and_merges_batches(queue, world):
     async def stored(leader_epoch=3):
         data = read.PartitionData(leader_epoch=leader_epoch)
         found = await queue.ask_coordinator(ApiKey.READ_SHARE_GROUP_STATE, data)

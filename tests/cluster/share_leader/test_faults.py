@@ -45,7 +45,7 @@ async def restart(node):
 
 
 @queue_scenario(simulated="1")
-async def test_where_a_queue_begins_is_stored_with_the_first_fetch(queue, world):
+async def test_start_offset_is_stored_by_the_first_fetch(queue, world):
     await queue.create(start_offset=-1)
     await queue.put(3)
     assert await (await queue.worker()).fetch() == []
@@ -55,7 +55,7 @@ async def test_where_a_queue_begins_is_stored_with_the_first_fetch(queue, world)
 
 
 @queue_scenario(simulated="1")
-async def test_a_duration_in_which_nothing_was_written_begins_at_the_end(queue, world):
+async def test_reset_by_duration_without_matching_records_starts_at_the_end(queue, world):
     await queue.create(start_offset=-1, auto_offset_reset="by_duration:PT1M0.5S")
     await queue.put(3)
     await asyncio.sleep(61)
@@ -66,7 +66,7 @@ async def test_a_duration_in_which_nothing_was_written_begins_at_the_end(queue, 
 
 
 @queue_scenario(simulated="1")
-async def test_altered_offsets_act_although_a_former_worker_is_connected(queue, world):
+async def test_altered_offsets_take_effect_while_an_old_worker_is_connected(queue, world):
     await queue.create()
     await queue.put(5)
     former = await queue.worker()
@@ -80,7 +80,7 @@ async def test_altered_offsets_act_although_a_former_worker_is_connected(queue, 
 
 
 @queue_scenario(simulated="1")
-async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, world):
+async def test_expiry_of_an_old_lock_does_not_change_a_reinitialized_state(queue, world):
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(5)
     former = await queue.worker()
@@ -92,7 +92,7 @@ async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, wor
 
 
 @queue_scenario(simulated="1")
-async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
+async def test_stale_write_does_not_move_the_start_offset_back(queue, world):
     await queue.create()
     assert await queue.store(12, delivery_complete_count=0) == ErrorCode.NONE
     assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == ErrorCode.NONE
@@ -100,7 +100,7 @@ async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, wo
 
 
 @queue_scenario(simulated="1")
-async def test_a_release_wakes_a_worker_that_waits_and_none_that_has_hung_up(queue, world):
+async def test_release_wakes_a_waiting_worker_but_not_a_disconnected_one(queue, world):
     await queue.create()
     await queue.put(1)
     holder, gone, waiting = [await queue.worker() for _ in range(3)]
@@ -135,7 +135,7 @@ async def test_workers_that_wait_take_turns(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_deleted_records_neither_come_nor_count(queue, world):
+async def test_deleted_records_are_not_delivered_and_count_as_finished(queue, world):
     await queue.create()
     await queue.put(10)
     await world.admin.delete_records({world.first: 4})
@@ -144,7 +144,7 @@ async def test_deleted_records_neither_come_nor_count(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, world):
+async def test_unknown_partitions_fail_individually_and_too_many_end_the_session(queue, world):
     await queue.create()
     await queue.put(1)
     await world.admin.create_partitions(world.name, 2)
@@ -166,7 +166,7 @@ async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, wo
 
 
 @queue_scenario(simulated="1")
-async def test_a_fetch_goes_on_behind_a_long_aborted_transaction(queue, world):
+async def test_fetch_skips_a_long_aborted_transaction(queue, world):
     await queue.create(isolation_level="read_committed")
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         await producer.begin_transaction()
@@ -180,7 +180,7 @@ async def test_a_fetch_goes_on_behind_a_long_aborted_transaction(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_nothing_is_kept_for_workers_that_have_gone_or_topics_that_are_deleted(queue, world):
+async def test_state_of_disconnected_workers_and_deleted_topics_is_freed(queue, world):
     await queue.create()
     await queue.put(1)
     worker, services = await queue.worker(), services_of(world.nodes[0])
@@ -200,7 +200,7 @@ async def test_nothing_is_kept_for_workers_that_have_gone_or_topics_that_are_del
 
 
 @queue_scenario(simulated="1")
-async def test_locks_end_when_the_age_clock_jumps(queue, world):
+async def test_locks_expire_when_the_age_clock_jumps(queue, world):
     await queue.create()
     await queue.put(1)
     worker, node = await queue.worker(), world.nodes[0]
@@ -229,7 +229,7 @@ async def test_a_worker_over_its_quota_waits_and_loses_no_delivery(queue, world)
 
 
 @queue_scenario(simulated="1")
-async def test_without_the_feature_nothing_is_served(queue, world):
+async def test_share_fetch_is_rejected_when_the_feature_is_disabled(queue, world):
     await queue.create()
     await world.admin.update_features({"share.version": 0}, downgrade=True)
     await asyncio.sleep(1)
@@ -245,7 +245,7 @@ async def test_without_the_feature_nothing_is_served(queue, world):
         "share.coordinator.state.topic.prune.interval.ms": "1000",
     },
 )
-async def test_a_pruned_log_has_the_whole_state(queue, world):
+async def test_state_is_complete_after_the_log_is_pruned(queue, world):
     await queue.create()
     await queue.put(20)
     worker = await queue.worker()
@@ -273,7 +273,7 @@ async def apart(queue, world):
 
 
 @queue_scenario(simulated="3", settings=REPLICATED)
-async def test_a_new_leader_goes_on_and_the_old_one_names_it(queue, world):
+async def test_old_leader_redirects_to_the_new_leader_which_resumes_delivery(queue, world):
     await apart(queue, world)
     worker = await queue.worker()
     await worker.take()
@@ -307,7 +307,7 @@ async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
 
 
 @queue_scenario(simulated="3")
-async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, world):
+async def test_no_new_records_are_delivered_while_the_coordinator_is_down(queue, world):
     _, coordinator, _ = await apart(queue, world)
     worker, other = await queue.worker(), await queue.worker()
     await queue.configure(record_lock_duration_ms=60_000)
@@ -323,7 +323,7 @@ async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, worl
 
 
 @queue_scenario(simulated="1")
-async def test_no_number_in_a_request_is_trusted(queue, world):
+async def test_extreme_numbers_in_requests_are_handled(queue, world):
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(*[7] * 30)
     random, worker = Random(1), await queue.worker()

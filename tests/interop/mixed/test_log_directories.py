@@ -14,9 +14,7 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kinds", KINDS.values(), ids=KINDS)
-def test_others_lead_what_was_in_a_directory_that_fails(
-    kinds: list[Software], tmp_path: Path
-) -> None:
+def test_partitions_of_a_failed_directory_fail_over(kinds: list[Software], tmp_path: Path) -> None:
     """Apache Kafka's controller lets the broker choose a new replica's directory and report it."""
     cluster = RunningCluster(tmp_path, software=kinds, first_id=1)
     deciding, broker = cluster.nodes

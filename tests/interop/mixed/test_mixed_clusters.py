@@ -132,7 +132,7 @@ def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None
 
 
 @pytest.mark.parametrize("static", [True, False], ids=["static", "dynamic"])
-def test_a_cluster_is_moved_in_place_and_back(static: bool, tmp_path: Path) -> None:
+def test_cluster_is_migrated_in_place_and_back(static: bool, tmp_path: Path) -> None:
     """Migrate node by node from Apache Kafka to minikafka and back, under load and in place."""
     with (
         RunningCluster(tmp_path, software=APACHE, first_id=1, dynamic=not static) as cluster,

@@ -96,7 +96,7 @@ def work(cluster: RunningCluster, worker: QueueWorker, name: str, numbers: range
 
 
 @pytest.mark.parametrize(("leader", "groups", "states"), list(product(NODES, repeat=3)))
-def test_a_queue_is_worked_off_and_deleted(
+def test_share_group_is_consumed_and_deleted(
     cluster: RunningCluster, name: str, leader: str, groups: str, states: str
 ) -> None:
     cluster.create_topic(name)
@@ -127,7 +127,7 @@ async def take(worker: Worker, count: int) -> dict[int, int]:
 
 
 @pytest.mark.parametrize(("leader", "states"), list(product(NODES, repeat=2)))
-def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
+def test_other_software_resumes_with_the_same_ranges_and_delivery_counts(
     cluster: RunningCluster, name: str, leader: str, states: str
 ) -> None:
     async def run() -> None:
@@ -196,7 +196,7 @@ def delete_across(cluster: RunningCluster, name: str, kind: str) -> None:
 
 
 @pytest.mark.parametrize("first", NODES)
-def test_the_other_kind_takes_over_a_share_group(
+def test_other_software_takes_over_a_share_group(
     cluster: RunningCluster, name: str, first: str
 ) -> None:
     def describe() -> Any:
@@ -217,7 +217,7 @@ def test_the_other_kind_takes_over_a_share_group(
 
 
 @pytest.mark.parametrize("first", NODES)
-def test_the_other_kind_takes_over_a_streams_group(
+def test_other_software_takes_over_a_streams_group(
     cluster: RunningCluster, name: str, first: str, tmp_path: Path
 ) -> None:
     def describe() -> Any:

@@ -10,7 +10,7 @@ from minikafka.protocol.errors import ErrorCode
 SNAPSHOTS = "__cluster_metadata-0/*[1-9]*.checkpoint"
 
 
-def test_the_leaders_oldest_snapshot_is_of_a_later_epoch(tmp_path: Path) -> None:
+def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_path: Path) -> None:
     """In this case Apache Kafka offers a snapshot, although its log is complete."""
     cluster = RunningCluster(tmp_path, software=[Software.APACHE, target()], first_id=1)
     leader, returning = cluster.nodes

@@ -163,7 +163,9 @@ def revoking(topic: str) -> DeleteAclsRequest:
 
 
 @pytest.mark.parametrize("kinds", KINDS.values(), ids=KINDS)
-async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_path: Path) -> None:
+async def test_acls_created_on_either_node_are_enforced_on_both(
+    kinds: list[Software], tmp_path: Path
+) -> None:
     root = Identity("CN=root")
     cluster = secured_cluster(tmp_path, kinds, root)
     admin, alice, nodes = User("admin", root), User("alice", root), list(cluster.nodes)

@@ -66,7 +66,7 @@ def transaction(value: str, offset: int) -> list[str]:
 
 
 @both_ways
-def test_a_leader_refuses_what_the_coordinator_does_not_know(
+def test_leader_verifies_transactions_with_the_coordinator(
     cluster: RunningCluster, topic: str, coordinator: int, other: int
 ) -> None:
     name = key_of(cluster, cluster[coordinator], topic)
@@ -101,7 +101,7 @@ def test_a_leader_refuses_what_the_coordinator_does_not_know(
 
 @both_ways
 @both_protocols
-def test_transactions_end_on_both_kinds_and_outlive_their_coordinator(
+def test_transactions_complete_and_survive_a_coordinator_failure(
     cluster: RunningCluster, topic: str, coordinator: int, other: int, library: str
 ) -> None:
     name, group = (key_of(cluster, cluster[each], topic) for each in (coordinator, other))

@@ -19,7 +19,9 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kinds", KINDS.values(), ids=KINDS)
-def test_configured_voters_become_records_and_change(kinds: list[Software], tmp_path: Path) -> None:
+def test_static_quorum_is_upgraded_and_its_voters_are_changed(
+    kinds: list[Software], tmp_path: Path
+) -> None:
     with RunningCluster(tmp_path, software=kinds, first_id=1) as cluster:
         upgrade = ("upgrade", "--feature", "kraft.version=1")
         # Apache Kafka's voters report to the leader two seconds after they start.
