@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from harness.broker import RunningBroker
-from harness.clients import THEIR_WARNINGS
+from harness.clients import IGNORE_KAFKA_PYTHON_WARNINGS
 from harness.peer import Peer, Topic
 
 HERE = Path(__file__).parent
@@ -15,7 +15,7 @@ HERE = Path(__file__).parent
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.is_relative_to(HERE):
-            item.add_marker(THEIR_WARNINGS)
+            item.add_marker(IGNORE_KAFKA_PYTHON_WARNINGS)
             if "own_broker" in getattr(item, "fixturenames", ()):
                 item.add_marker(pytest.mark.own_broker)
 

@@ -46,7 +46,7 @@ def described(peer: Peer, node_id: int) -> dict[str, str | None]:
     return {config.name: config.value for config in answer.configs}
 
 
-def is_let_in(broker: RunningBroker) -> bool:
+def accepts_another_connection(broker: RunningBroker) -> bool:
     """Return whether the broker serves one more connection."""
     try:
         with Peer(broker.host, broker.port) as one_more:
@@ -67,8 +67,8 @@ def check(broker: RunningBroker, peer: Peer, topic: str) -> None:
     with Peer(broker.host, broker.port) as second, Peer(broker.host, broker.port) as third:
         described(second, broker.node_id)
         described(third, broker.node_id)
-        assert not is_let_in(broker)
-    wait_until(lambda: is_let_in(broker))
+        assert not accepts_another_connection(broker)
+    wait_until(lambda: accepts_another_connection(broker))
 
 
 def test_altered_settings_take_effect_and_survive_a_restart(tmp_path: Path) -> None:

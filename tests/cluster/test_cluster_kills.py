@@ -16,8 +16,8 @@ def test_no_record_is_lost_when_nodes_are_killed(tmp_path: Path) -> None:
     """This is the short version of `make cluster-kills`."""
     said: list[str] = []
     with RunningCluster(tmp_path, first_id=1) as cluster:
-        verdict, struck = run(cluster, KILLS, rate=300, records=3000, say=said.append)
-    assert len(struck) == len(KILLS)
+        verdict, results = run(cluster, KILLS, rate=300, records=3000, say=said.append)
+    assert len(results) == len(KILLS)
     assert verdict.clean, "\n".join((str(verdict), *said))
 
 
@@ -30,7 +30,7 @@ def verdict(change: Callable[[list[int]], None]) -> Verdict:
         ledger.take("sdk", 0, number)
     for number in changed:
         ledger.take("confluent", 0, number)
-    return ledger.judge({("sdk", 0): COUNT, ("confluent", 0): COUNT})
+    return ledger.verify({("sdk", 0): COUNT, ("confluent", 0): COUNT})
 
 
 def test_unchanged_records_pass_the_check() -> None:
@@ -39,17 +39,17 @@ def test_unchanged_records_pass_the_check() -> None:
     assert found.records == 2 * COUNT
 
 
-@pytest.mark.parametrize("place", [0, 500, COUNT - 1])
-def test_removed_record_is_counted_as_lost(place: int) -> None:
-    found = verdict(lambda numbers: numbers.remove(place))
-    assert (found.lost, found.doubled, found.out_of_order, found.unknown) == (1, 0, 0, 0)
+@pytest.mark.parametrize("position", [0, 500, COUNT - 1])
+def test_removed_record_is_counted_as_lost(position: int) -> None:
+    found = verdict(lambda numbers: numbers.remove(position))
+    assert (found.lost, found.duplicated, found.out_of_order, found.unknown) == (1, 0, 0, 0)
     assert not found.clean
 
 
-@pytest.mark.parametrize("place", [0, 500, COUNT - 1])
-def test_repeated_record_is_counted_as_duplicate(place: int) -> None:
-    found = verdict(lambda numbers: numbers.insert(place, place))
-    assert (found.lost, found.doubled, found.out_of_order, found.unknown) == (0, 1, 0, 0)
+@pytest.mark.parametrize("position", [0, 500, COUNT - 1])
+def test_repeated_record_is_counted_as_duplicate(position: int) -> None:
+    found = verdict(lambda numbers: numbers.insert(position, position))
+    assert (found.lost, found.duplicated, found.out_of_order, found.unknown) == (0, 1, 0, 0)
     assert not found.clean
 
 
@@ -58,7 +58,7 @@ def test_swapped_records_are_counted_as_out_of_order() -> None:
         numbers[500], numbers[501] = numbers[501], numbers[500]
 
     found = verdict(swap)
-    assert (found.lost, found.doubled, found.out_of_order, found.unknown) == (0, 0, 1, 0)
+    assert (found.lost, found.duplicated, found.out_of_order, found.unknown) == (0, 0, 1, 0)
     assert not found.clean
 
 

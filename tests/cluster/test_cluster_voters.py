@@ -56,10 +56,12 @@ def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
         behind = cluster.others(cluster.controller())[0]
         behind.kill()
         there = cluster.others(behind)
-        cluster.until("its end", lambda: len(cluster.metadata().brokers) == len(there))
+        cluster.until(
+            "the node to be fenced", lambda: len(cluster.metadata().brokers) == len(there)
+        )
         cluster.create_topic("orders", partitions=300, replicas=2)
         end = cluster.until("the quorum", cluster.quorum).high_watermark
-        cluster.until("the log being cut", lambda: all(first_offset(n) >= end for n in there))
+        cluster.until("the log to be trimmed", lambda: all(first_offset(n) >= end for n in there))
         new = Node(tmp_path / "node-4", behind.software, 4)
         new.configure(cluster.node_settings)
         new.format_for(cluster.cluster_id, None, "--no-initial-controllers")
@@ -68,7 +70,7 @@ def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
             node.spawn()
         cluster.wait_unfenced()
         cluster.until("the snapshots", lambda: all(first_offset(n) >= end for n in (behind, new)))
-        cluster.until("the new one voting", lambda: voters(cluster) == {1, 2, 3, 4})
+        cluster.until("the new voter", lambda: voters(cluster) == {1, 2, 3, 4})
         for node in (behind, new):
             (topic,) = cluster.metadata("orders", among=[node]).topics
             assert len(topic.partitions) == 300
@@ -80,7 +82,7 @@ def test_static_quorum_is_upgraded_to_a_dynamic_quorum(tmp_path: Path) -> None:
         request = UpdateFeaturesRequest(feature_updates=[update])
         # The leader must first hear from all voters. Apache Kafka's voters report two seconds after
         # they start.
-        cluster.until("records", lambda: cluster.ask(request, 1).error_code == ErrorCode.NONE)
+        cluster.until("the upgrade", lambda: cluster.ask(request, 1).error_code == ErrorCode.NONE)
         leaver = cluster.others(cluster.controller())[0]
         directories = cluster.until("the voters' directory ids", lambda: directory_ids(cluster))
         leaver.kill()
@@ -89,9 +91,9 @@ def test_static_quorum_is_upgraded_to_a_dynamic_quorum(tmp_path: Path) -> None:
             voter_id=leaver.node_id,
             voter_directory_id=directories[leaver.node_id],
         )
-        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
+        cluster.until("the voter's removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
         stayed = {node.node_id for node in cluster.others(leaver)}
-        cluster.until("the others voting alone", lambda: voters(cluster) == stayed)
+        cluster.until("the smaller voter set", lambda: voters(cluster) == stayed)
         leaver.spawn()
         cluster.wait_unfenced()
         # The restarted node takes the voter set from the log, not from its settings.
@@ -106,9 +108,9 @@ def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
             voter_id=leader.node_id,
             voter_directory_id=directory(leader),
         )
-        cluster.until("its removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
+        cluster.until("the voter's removal", lambda: cluster.ask(removal, 0).error_code in REMOVED)
         others = {node.node_id for node in cluster.others(leader)}
-        cluster.until("the others voting alone", lambda: voters(cluster) == others)
+        cluster.until("the smaller voter set", lambda: voters(cluster) == others)
         cluster.create_topic("orders", partitions=3)
         host, port = leader.controller_address.rsplit(":", 1)
         addition = AddRaftVoterRequest(
@@ -125,7 +127,7 @@ def test_quorum_leader_can_be_removed_and_added_again(tmp_path: Path) -> None:
                 ErrorCode.DUPLICATE_VOTER,
             )
 
-        cluster.until("it voting again", added)
+        cluster.until("the voter's addition", added)
         cluster.until("three voters", lambda: voters(cluster) == {1, 2, 3})
         dead = cluster.controller()
         dead.kill()

@@ -50,7 +50,7 @@ def is_compacted(cluster: RunningCluster, name: str) -> bool:
         return all(each.offset > 0 for each in records_of(Topic(peer, name).fetch(0).records))
 
 
-def share(cluster: RunningCluster, *members: Consumer) -> None:
+def subscribe_and_balance(cluster: RunningCluster, *members: Consumer) -> None:
     members[-1].subscribe(["input"])
 
     def is_shared() -> bool:
@@ -68,9 +68,9 @@ def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path)
     with cluster, closing(Consumer(group | {"heartbeat.interval.ms": 100})) as classic:
         cluster.create_topic("input", 2, replicas=1)
         cluster.create_topic("output", replicas=1)
-        share(cluster, classic)
+        subscribe_and_balance(cluster, classic)
         with closing(Consumer(group | {"group.protocol": "consumer"})) as modern:
-            share(cluster, classic, modern)
+            subscribe_and_balance(cluster, classic, modern)
             writer = Producer(where | {"transactional.id": "writer"})
             writer.init_transactions(TIMEOUT_S)
             for offset, end in enumerate(
@@ -101,4 +101,4 @@ def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path)
                 lambda: contents.read(cluster.bootstrap, "output"), lambda found: len(found) >= 2
             )
             assert [each.value for each in output] == [b"0", b"2"]
-        share(cluster, classic)
+        subscribe_and_balance(cluster, classic)

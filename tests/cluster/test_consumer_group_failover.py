@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import confluent_kafka
-from harness import members_truth
+from harness import group_queries
 from harness.client_process import wait_for_clients
 from harness.cluster import RunningCluster
 from harness.members import (
@@ -47,7 +47,7 @@ def read_and_commit(cluster: RunningCluster, members: list[Member], total: int) 
     wait_for_clients(members, commit)
     assert len(read()) == len({(each.partition, each.offset) for each in read()}) == total
     with cluster.coordinator("g").peer(TIMEOUT_S) as peer:
-        assert sum(members_truth.committed(peer, "g", "t", PARTITIONS).values()) == total
+        assert sum(group_queries.committed(peer, "g", "t", PARTITIONS).values()) == total
 
 
 def test_members_keep_their_partitions_when_the_coordinator_is_killed(tmp_path: Path) -> None:

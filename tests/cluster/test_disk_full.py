@@ -54,7 +54,7 @@ def produce_until_full(topic: Topic, batch: bytes) -> int:
             assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
-    raise AssertionError("it never got full")
+    raise AssertionError("the disk never filled up")
 
 
 def values_of(topic: Topic, end_offset: int) -> list[bytes | None]:

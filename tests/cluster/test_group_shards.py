@@ -14,12 +14,12 @@ def test_every_group_can_commit_while_the_offsets_topic_is_created(tmp_path: Pat
     with RunningBroker(tmp_path / "broker", settings) as broker:
         with broker.connect() as wire:
             wire.create_topic("orders")
-        place = confluent_kafka.TopicPartition("orders", 0, 7)
+        topic_partition = confluent_kafka.TopicPartition("orders", 0, 7)
         for number in range(GROUPS):
             consumer = confluent_kafka.Consumer(
                 {"bootstrap.servers": broker.bootstrap, "group.id": f"group-{number}"}
             )
-            consumer.commit(offsets=[place], asynchronous=False)
-            (committed,) = consumer.committed([place], timeout=30)
+            consumer.commit(offsets=[topic_partition], asynchronous=False)
+            (committed,) = consumer.committed([topic_partition], timeout=30)
             assert committed.offset == 7
             consumer.close()

@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.broker import RunningBroker
 from harness.clients import PYTHON_CLIENTS, Keyed
 from harness.members import (
@@ -80,7 +80,7 @@ class Members:
 
     def committed_count(self) -> int:
         with self.broker.connect() as wire:
-            offsets = members_truth.committed(wire, self.group, self.topic, PARTITIONS)
+            offsets = group_queries.committed(wire, self.group, self.topic, PARTITIONS)
         return sum(max(offset, 0) for offset in offsets.values())
 
     def close(self) -> None:

@@ -36,7 +36,7 @@ def wait_for_readiness(address, status, text=""):
     )
 
 
-def heard_until(systemd, line):
+def receive_until(systemd, line):
     lines = []
     while line not in lines:
         lines += systemd.recv(4096).decode().split("\n")
@@ -50,15 +50,15 @@ def test_systemd_is_notified_of_recovery_readiness_liveness_and_stop(
     broker = RunningBroker(tmp_path)
     broker.spawn()
     try:
-        start = heard_until(systemd, "READY=1")
+        start = receive_until(systemd, "READY=1")
         with broker.connect() as wire:
             assert wire.broker_ids() == [0]
         recovery = start.index("STATUS=starting: loads and recovers the logs of its partitions")
         assert start[recovery + 1].startswith("EXTEND_TIMEOUT_USEC=")
         for _ in range(2):
-            heard_until(systemd, "WATCHDOG=1")
+            receive_until(systemd, "WATCHDOG=1")
         broker.process.terminate()
-        heard_until(systemd, "STOPPING=1")
+        receive_until(systemd, "STOPPING=1")
         assert broker.process.wait(60) == 0
     finally:
         broker.kill()
@@ -76,7 +76,7 @@ def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(tmp_path
         broker.spawn()
         try:
             for _ in range(2):
-                assert "READY=1" not in heard_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
+                assert "READY=1" not in receive_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
             why = "starting: opens its directories and the metadata log\n"
             wait_for_readiness(address, 503, why)
             assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))

@@ -4,6 +4,7 @@ import time
 from pathlib import Path
 
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_partitions
 from harness.peer import Topic, batch_of
 
 from minikafka.protocol.errors import ErrorCode
@@ -42,7 +43,9 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
                 partitions=[ReassignablePartition(partition_index=0, replicas=[1, 2, 3])],
             )
             cluster.ask(AlterPartitionReassignmentsRequest(topics=[move], timeout_ms=10_000), 0)
-            cluster.wait_for_partitions("the move", ["moved"], lambda each: 3 in each.replica_nodes)
+            wait_for_partitions(
+                cluster, "the move", ["moved"], lambda each: 3 in each.replica_nodes
+            )
             # Replicas that are in sync are not throttled.
             assert topic.produce(batch_of(b"beside")).error_code == ErrorCode.NONE
             assert cluster.partition("moved").isr_nodes == [1, 2]

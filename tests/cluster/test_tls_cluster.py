@@ -124,7 +124,7 @@ async def test_readded_listener_requires_client_certificates_after_a_restart(
         trusted.unlink()
         broker.stop()
         broker.start()
-        assert (is_served(alice), is_served(None)) == (False, False), "not the file's open settings"
+        assert (is_served(alice), is_served(None)) == (False, False), "the listener fell back"
 
 
 def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -> None:

@@ -250,10 +250,12 @@ def test_hanging_transaction_is_found_and_aborted(own_broker: RunningBroker) -> 
         )
     (hanging,) = tools.json("transactions", "find-hanging", "--longer-than", "0")
     assert (hanging["topic"], hanging["partition"], hanging["startOffset"]) == ("txn-hangs", 0, 0)
-    place = ("txn-hangs", "0", "--start-offset")
-    assert json.loads(tools.out("transactions", "abort", *place, "0", "--json"))["startOffset"] == 0
+    location = ("txn-hangs", "0", "--start-offset")
+    assert (
+        json.loads(tools.out("transactions", "abort", *location, "0", "--json"))["startOffset"] == 0
+    )
     assert tools.json("transactions", "find-hanging", "--longer-than", "0") == []
-    tools.run("transactions", "abort", *place, "0", code=1)
+    tools.run("transactions", "abort", *location, "0", code=1)
     assert read(own_broker, "txn-hangs") == []
 
 

@@ -19,7 +19,7 @@ from harness.broker import RunningBroker, Software, free_port, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, framed
 from harness.waiting import wait_until
 from long_runs.robustness import process
-from long_runs.robustness.logins import LoginStorm, broker_with_sasl
+from long_runs.robustness.logins import SaslFuzzer, broker_with_sasl
 from long_runs.robustness.trial import Trial, serve_normally
 
 from minikafka.protocol.errors import ErrorCode
@@ -30,8 +30,8 @@ MIB = 1 << 20
 SEED = 20_260_101
 
 pytestmark = [
-    pytest.mark.skipif(target() is Software.APACHE, reason="these are promises of ours"),
-    pytest.mark.skipif(not process.available(), reason="/proc tells what a process uses"),
+    pytest.mark.skipif(target() is Software.APACHE, reason="Apache Kafka does not guarantee this"),
+    pytest.mark.skipif(not process.available(), reason="needs /proc to measure the broker"),
 ]
 
 
@@ -62,19 +62,19 @@ def test_five_thousand_bad_requests(tmp_path: Path) -> None:
         trial = Trial(broker, SEED)
         assert list(trial.steps(5000))[-1:] == [5000], trial.faults()
         assert trial.faults() == []
-        outcomes = trial.storm.outcomes
+        outcomes = trial.fuzzer.outcomes
         assert outcomes["answered"] > 1000
         assert outcomes["closed"] > 1000
-        assert len(trial.storm.errors) > 20
+        assert len(trial.fuzzer.errors) > 20
 
 
 def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
     sasl_port = free_port()
     with broker_with_sasl(tmp_path, sasl_port) as broker:
-        trial = Trial(broker, SEED, LoginStorm(broker, SEED, sasl_port))
+        trial = Trial(broker, SEED, SaslFuzzer(broker, SEED, sasl_port))
         assert list(trial.steps(1000))[-1:] == [1000], trial.faults()
         assert trial.faults() == []
-        assert trial.storm.outcomes["answered"] > 1000
+        assert trial.fuzzer.outcomes["answered"] > 1000
 
 
 @pytest.mark.parametrize("size", [2**31 - 1, 104_857_601, 0, -1, -(2**31)])
@@ -168,7 +168,7 @@ def test_client_that_never_reads_responses_uses_little_memory(warm_broker: Runni
             with contextlib.suppress(TimeoutError):
                 while sent < len(questions):
                     sent += peer.socket.send(questions[sent:])
-            assert sent < len(questions), "the broker reads on"
+            assert sent < len(questions), "the broker kept reading"
         assert rss(warm_broker) - before < 4 * 2 * MIB
     with Peer(warm_broker.host, warm_broker.port) as peer:
         peer.api_versions()

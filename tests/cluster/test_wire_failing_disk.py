@@ -19,8 +19,10 @@ from minikafka.protocol.errors import ErrorCode
 LIMIT_BYTES = 300_000
 
 pytestmark = [
-    pytest.mark.skipif(target() is Software.APACHE, reason="the JVM has ideas of its own"),
-    pytest.mark.skipif(sys.platform != "linux", reason="prlimit is Linux's"),
+    pytest.mark.skipif(
+        target() is Software.APACHE, reason="the JVM handles the file size limit differently"
+    ),
+    pytest.mark.skipif(sys.platform != "linux", reason="prlimit exists only on Linux"),
 ]
 
 
@@ -58,7 +60,7 @@ def fill(topic: Topic, partition: int) -> int:
             assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
-    raise AssertionError("it never failed")
+    raise AssertionError("no write failed")
 
 
 def test_other_directory_keeps_working_when_one_fails(

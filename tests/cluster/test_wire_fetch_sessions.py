@@ -274,7 +274,7 @@ def test_a_session_outlives_its_connection(shared_broker: RunningBroker, topic: 
 
 def test_no_session_is_created_when_the_cache_is_full(tmp_path: Any) -> None:
     if target() is Software.APACHE:
-        pytest.skip("Kafka's cache is sharded: so few slots are none")
+        pytest.skip("Kafka shards its session cache, so one slot is rounded down to none")
     slots = "max.incremental.fetch.session.cache.slots"
     with (
         RunningBroker(tmp_path, {slots: "1"}) as broker,

@@ -27,7 +27,7 @@ BROKER_ID = 4077
 FAR = 1 << 40
 
 
-class Stranger:
+class FakeBroker:
     """Sends registrations and heartbeats for a broker that does not exist."""
 
     def __init__(self, broker: RunningBroker, peer: Peer) -> None:
@@ -67,9 +67,9 @@ class Stranger:
 
 
 @pytest.fixture
-def stranger(own_broker: RunningBroker) -> Iterator[Stranger]:
+def fake_broker(own_broker: RunningBroker) -> Iterator[FakeBroker]:
     with Peer(own_broker.host, own_broker.controller_port) as peer:
-        yield Stranger(own_broker, peer)
+        yield FakeBroker(own_broker, peer)
 
 
 def foo(lowest: int, highest: int) -> Feature:
@@ -77,8 +77,8 @@ def foo(lowest: int, highest: int) -> Feature:
     return Feature(name="foo", min_supported_version=lowest, max_supported_version=highest)
 
 
-def test_invalid_registrations_are_rejected(stranger: Stranger) -> None:
-    features = stranger.features
+def test_invalid_registrations_are_rejected(fake_broker: FakeBroker) -> None:
+    features = fake_broker.features
     for code, fields in (
         (ErrorCode.INCONSISTENT_CLUSTER_ID, {"cluster_id": "X" * 22}),
         (ErrorCode.INVALID_REGISTRATION, {"features": []}),
@@ -86,42 +86,42 @@ def test_invalid_registrations_are_rejected(stranger: Stranger) -> None:
         (ErrorCode.UNSUPPORTED_VERSION, {"features": [foo(1, 2)]}),
         (ErrorCode.INVALID_REGISTRATION, {"log_dirs": []}),
         (ErrorCode.INVALID_REGISTRATION, {"log_dirs": [UUID(int=1)]}),
-        (ErrorCode.INVALID_REGISTRATION, {"log_dirs": [stranger.directory] * 2}),
+        (ErrorCode.INVALID_REGISTRATION, {"log_dirs": [fake_broker.directory] * 2}),
         (ErrorCode.BROKER_ID_NOT_REGISTERED, {"is_migrating_zk_broker": True, "log_dirs": []}),
         (ErrorCode.NONE, {"features": [*features, foo(0, 2)], "listeners": []}),
     ):
-        assert stranger.register(**fields).error_code == code, fields
+        assert fake_broker.register(**fields).error_code == code, fields
 
 
-def test_first_heartbeat_blocks_registration_of_other_incarnations(stranger: Stranger) -> None:
-    first = stranger.register().broker_epoch
-    other = stranger.register(incarnation_id=UUID(int=8)).broker_epoch
+def test_first_heartbeat_blocks_registration_of_other_incarnations(fake_broker: FakeBroker) -> None:
+    first = fake_broker.register().broker_epoch
+    other = fake_broker.register(incarnation_id=UUID(int=8)).broker_epoch
     assert other > first
-    assert stranger.heartbeat(first).error_code == ErrorCode.STALE_BROKER_EPOCH
-    assert stranger.register(incarnation_id=UUID(int=9)).broker_epoch > other
-    mine = stranger.register().broker_epoch
-    behind = stranger.heartbeat(mine, current_metadata_offset=0)
+    assert fake_broker.heartbeat(first).error_code == ErrorCode.STALE_BROKER_EPOCH
+    assert fake_broker.register(incarnation_id=UUID(int=9)).broker_epoch > other
+    mine = fake_broker.register().broker_epoch
+    behind = fake_broker.heartbeat(mine, current_metadata_offset=0)
     assert (behind.error_code, behind.is_caught_up, behind.is_fenced) == (
         ErrorCode.NONE,
         False,
         True,
     )
-    late = stranger.register(incarnation_id=UUID(int=8))
+    late = fake_broker.register(incarnation_id=UUID(int=8))
     assert late.error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
-    assert stranger.register().broker_epoch == mine
-    up = stranger.heartbeat(mine, current_metadata_offset=FAR)
+    assert fake_broker.register().broker_epoch == mine
+    up = fake_broker.heartbeat(mine, current_metadata_offset=FAR)
     assert (up.is_caught_up, up.is_fenced) == (True, False)
-    gone = stranger.heartbeat(mine, current_metadata_offset=FAR, want_shut_down=True)
+    gone = fake_broker.heartbeat(mine, current_metadata_offset=FAR, want_shut_down=True)
     assert (gone.is_fenced, gone.should_shut_down) == (True, True)
 
 
-def test_controller_responses_to_misdirected_requests(stranger: Stranger) -> None:
+def test_controller_responses_to_misdirected_requests(fake_broker: FakeBroker) -> None:
     stale = AlterPartitionRequest(broker_id=BROKER_ID, broker_epoch=3)
-    assert stranger.peer.call(stale, 3).error_code == ErrorCode.NONE, "nothing is asked for"
-    brokers = stranger.peer.call(DescribeClusterRequest(), 0)
+    assert fake_broker.peer.call(stale, 3).error_code == ErrorCode.NONE, "nothing is asked for"
+    brokers = fake_broker.peer.call(DescribeClusterRequest(), 0)
     assert brokers.error_code == ErrorCode.INVALID_REQUEST
-    brokers = stranger.peer.call(DescribeClusterRequest(), 1)
+    brokers = fake_broker.peer.call(DescribeClusterRequest(), 1)
     assert brokers.error_code == ErrorCode.MISMATCHED_ENDPOINT_TYPE
     nobody = EnvelopeRequest(request_data=b"abc", client_host_address=b"")
-    refused = stranger.peer.call(nobody, 0)
+    refused = fake_broker.peer.call(nobody, 0)
     assert refused.error_code == ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE

@@ -12,7 +12,7 @@ from minikafka.runtime.local_disk import LocalDisk
 from minikafka.sim.disk import SimDisk
 
 
-class Place(NamedTuple):
+class DiskRoot(NamedTuple):
     """A disk and an empty directory on it."""
 
     disk: Disk
@@ -20,7 +20,7 @@ class Place(NamedTuple):
 
 
 @pytest.fixture(params=["local", "simulated"])
-def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
+def disk_root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[DiskRoot]:
     if request.param == "local":
         disk: Disk = LocalDisk()
         root = str(tmp_path)
@@ -28,36 +28,36 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
         disk = SimDisk(1).mount()
         root = "/data/one"
         disk.mkdir(root, parents=True)
-    yield Place(disk, root)
+    yield DiskRoot(disk, root)
     disk.close()
 
 
 # -- files ----------------------------------------------------------------------------------------
 
 
-def test_appends_follow_each_other(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_appends_follow_each_other(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     assert file.append((b"one",)) == 0
     assert file.append([b"two", bytearray(b"three"), memoryview(b"four")]) == 3
     assert file.append((b"",)) == 15
     assert file.size == 15
     assert file.pread(100, 3) == b"twothreefour"
     assert file.pread(4, 100) == b""
-    assert place.disk.read_bytes(f"{place.root}/a") == b"onetwothreefour"
+    assert disk_root.disk.read_bytes(f"{disk_root.root}/a") == b"onetwothreefour"
 
 
-def test_second_handle_sees_the_writes_of_the_first(place: Place) -> None:
-    first = place.disk.open(f"{place.root}/a")
+def test_second_handle_sees_the_writes_of_the_first(disk_root: DiskRoot) -> None:
+    first = disk_root.disk.open(f"{disk_root.root}/a")
     first.append((b"12345",))
-    second = place.disk.open(f"{place.root}/a", create=False)
+    second = disk_root.disk.open(f"{disk_root.root}/a", create=False)
     assert second.size == 5
     assert second.pread(5, 0) == b"12345"
     second.append((b"6",))
     assert first.pread(10, 0) == b"123456"
 
 
-def test_missing_paths_raise_file_not_found(place: Place) -> None:
-    disk, path = place.disk, f"{place.root}/absent"
+def test_missing_paths_raise_file_not_found(disk_root: DiskRoot) -> None:
+    disk, path = disk_root.disk, f"{disk_root.root}/absent"
     for attempt in (
         lambda: disk.open(path, create=False),
         lambda: disk.open(f"{path}/inside"),
@@ -77,33 +77,33 @@ def test_missing_paths_raise_file_not_found(place: Place) -> None:
     assert not disk.exists(path)
 
 
-def test_truncate_cuts_and_never_extends(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_truncate_cuts_and_never_extends(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"0123456789",))
     file.truncate(20)
     assert file.size == 10
     file.truncate(4)
-    assert file.size == place.disk.stat(f"{place.root}/a").size == 4
+    assert file.size == disk_root.disk.stat(f"{disk_root.root}/a").size == 4
     assert file.append((b"x",)) == 4
     assert file.pread(10, 0) == b"0123x"
 
 
-def test_reserved_space_reads_as_zeros_until_written_or_trimmed(place: Place) -> None:
-    path = f"{place.root}/a"
-    file = place.disk.open(path)
+def test_reserved_space_reads_as_zeros_until_written_or_trimmed(disk_root: DiskRoot) -> None:
+    path = f"{disk_root.root}/a"
+    file = disk_root.disk.open(path)
     file.append((b"12",))
     file.reserve(10)
     assert file.size == 2
-    assert place.disk.read_bytes(path) == b"12" + bytes(8)
+    assert disk_root.disk.read_bytes(path) == b"12" + bytes(8)
     assert file.append((b"345",)) == 2
-    assert place.disk.read_bytes(path) == b"12345" + bytes(5)
+    assert disk_root.disk.read_bytes(path) == b"12345" + bytes(5)
     file.trim()
-    assert place.disk.read_bytes(path) == b"12345"
-    assert place.disk.open(path).size == 5
+    assert disk_root.disk.read_bytes(path) == b"12345"
+    assert disk_root.disk.open(path).size == 5
 
 
-def test_closed_file_rejects_appends(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_closed_file_rejects_appends(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"x",))
     file.close()
     file.close()
@@ -111,20 +111,20 @@ def test_closed_file_rejects_appends(place: Place) -> None:
         file.append((b"y",))
 
 
-def test_a_region_outlives_close_and_unlink(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_a_region_outlives_close_and_unlink(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"0123456789",))
     region = file.region(2, 5)
     file.close()
-    place.disk.unlink(f"{place.root}/a")
+    disk_root.disk.unlink(f"{disk_root.root}/a")
     assert (region.read(0, 100), region.read(3, 1), region.read(5, 1)) == (b"23456", b"5", b"")
     assert region.intact
     region.release()
     region.release()
 
 
-def test_region_detects_truncation_of_its_file(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_region_detects_truncation_of_its_file(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"0123456789",))
     below, across = file.region(0, 4), file.region(2, 6)
     file.truncate(4)
@@ -135,29 +135,29 @@ def test_region_detects_truncation_of_its_file(place: Place) -> None:
         region.release()
 
 
-def test_an_open_file_follows_a_rename(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+def test_an_open_file_follows_a_rename(disk_root: DiskRoot) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"1",))
-    place.disk.rename(f"{place.root}/a", f"{place.root}/b")
+    disk_root.disk.rename(f"{disk_root.root}/a", f"{disk_root.root}/b")
     file.append((b"2",))
-    assert place.disk.read_bytes(f"{place.root}/b") == b"12"
+    assert disk_root.disk.read_bytes(f"{disk_root.root}/b") == b"12"
 
 
-def test_reader_of_a_replaced_file_keeps_the_old_content(place: Place) -> None:
-    place.disk.replace(f"{place.root}/a", b"old")
-    file = place.disk.open(f"{place.root}/a")
+def test_reader_of_a_replaced_file_keeps_the_old_content(disk_root: DiskRoot) -> None:
+    disk_root.disk.replace(f"{disk_root.root}/a", b"old")
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     region = file.region(0, 3)
-    place.disk.replace(f"{place.root}/a", b"new, longer")
+    disk_root.disk.replace(f"{disk_root.root}/a", b"new, longer")
     assert region.read(0, 3) == b"old"
     region.release()
-    assert place.disk.read_bytes(f"{place.root}/a") == b"new, longer"
+    assert disk_root.disk.read_bytes(f"{disk_root.root}/a") == b"new, longer"
 
 
 # -- names ----------------------------------------------------------------------------------------
 
 
-def test_names_are_listed_sorted_with_their_status(place: Place) -> None:
-    disk, root = place.disk, place.root
+def test_names_are_listed_sorted_with_their_status(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.mkdir(f"{root}/b")
     for name, data in (("c", b"123"), ("a", b"1")):
         disk.open(f"{root}/{name}").append((data,))
@@ -170,8 +170,8 @@ def test_names_are_listed_sorted_with_their_status(place: Place) -> None:
     assert disk.stat(f"{root}/b").name == "b"
 
 
-def test_directories_are_created_and_removed(place: Place) -> None:
-    disk, root = place.disk, place.root
+def test_directories_are_created_and_removed(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.mkdir(f"{root}/x/y/z", parents=True)
     disk.mkdir(f"{root}/x/y/z", parents=True)
     with pytest.raises(FileExistsError):
@@ -182,8 +182,8 @@ def test_directories_are_created_and_removed(place: Place) -> None:
     assert disk.listdir(f"{root}/x/y") == []
 
 
-def test_files_and_directories_are_not_interchangeable(place: Place) -> None:
-    disk, root = place.disk, place.root
+def test_files_and_directories_are_not_interchangeable(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.mkdir(f"{root}/directory")
     disk.open(f"{root}/file").append((b"x",))
     with pytest.raises(IsADirectoryError):
@@ -198,8 +198,8 @@ def test_files_and_directories_are_not_interchangeable(place: Place) -> None:
         disk.mkdir(f"{root}/file")
 
 
-def test_rename_replaces_a_file_and_moves_a_directory(place: Place) -> None:
-    disk, root = place.disk, place.root
+def test_rename_replaces_a_file_and_moves_a_directory(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.open(f"{root}/a").append((b"a",))
     disk.open(f"{root}/b").append((b"b",))
     disk.rename(f"{root}/a", f"{root}/b")
@@ -212,16 +212,16 @@ def test_rename_replaces_a_file_and_moves_a_directory(place: Place) -> None:
     assert not disk.exists(f"{root}/from")
 
 
-def test_a_replacement_leaves_no_temporary_file(place: Place) -> None:
-    disk, root = place.disk, place.root
+def test_a_replacement_leaves_no_temporary_file(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.replace(f"{root}/a", b"x" * 10_000)
     disk.replace_atomically_now(f"{root}/a", b"y")
     assert disk.listdir(root) == ["a"]
     assert disk.read_bytes(f"{root}/a") == b"y"
 
 
-def test_lock_is_exclusive(place: Place) -> None:
-    disk, path = place.disk, f"{place.root}/.lock"
+def test_lock_is_exclusive(disk_root: DiskRoot) -> None:
+    disk, path = disk_root.disk, f"{disk_root.root}/.lock"
     lock = disk.lock(path)
     with pytest.raises(BlockingIOError):
         disk.lock(path)
@@ -231,16 +231,19 @@ def test_lock_is_exclusive(place: Place) -> None:
     assert disk.exists(path)
 
 
-def test_free_and_total_space_are_reported(place: Place) -> None:
-    free, total = place.disk.free_space(place.root), place.disk.total_space(place.root)
+def test_free_and_total_space_are_reported(disk_root: DiskRoot) -> None:
+    free, total = (
+        disk_root.disk.free_space(disk_root.root),
+        disk_root.disk.total_space(disk_root.root),
+    )
     assert 0 < free <= total
 
 
 # -- durability -----------------------------------------------------------------------------------
 
 
-async def test_flushing_succeeds_and_changes_nothing(place: Place) -> None:
-    disk, root = place.disk, place.root
+async def test_flushing_succeeds_and_changes_nothing(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     file = disk.open(f"{root}/a")
     file.append((b"x",))
     await file.fsync()
@@ -250,24 +253,26 @@ async def test_flushing_succeeds_and_changes_nothing(place: Place) -> None:
     assert disk.read_bytes(f"{root}/a") == b"x"
 
 
-async def test_flush_succeeds_if_the_file_is_closed_or_unlinked_meanwhile(place: Place) -> None:
-    file = place.disk.open(f"{place.root}/a")
+async def test_flush_succeeds_if_the_file_is_closed_or_unlinked_meanwhile(
+    disk_root: DiskRoot,
+) -> None:
+    file = disk_root.disk.open(f"{disk_root.root}/a")
     file.append((b"x",))
     flushing = asyncio.ensure_future(file.fsync())
     await asyncio.sleep(0)
     file.close()
-    place.disk.unlink(f"{place.root}/a")
+    disk_root.disk.unlink(f"{disk_root.root}/a")
     await flushing
 
 
-async def test_work_is_done_in_the_order_of_the_calls(place: Place) -> None:
-    disk, path = place.disk, f"{place.root}/a"
+async def test_work_is_done_in_the_order_of_the_calls(disk_root: DiskRoot) -> None:
+    disk, path = disk_root.disk, f"{disk_root.root}/a"
     await asyncio.gather(*(disk.replace_atomically(path, b"%d" % n) for n in range(10)))
     assert disk.read_bytes(path) == b"9"
 
 
-async def test_remove_deletes_trees_and_ignores_missing_paths(place: Place) -> None:
-    disk, root = place.disk, place.root
+async def test_remove_deletes_trees_and_ignores_missing_paths(disk_root: DiskRoot) -> None:
+    disk, root = disk_root.disk, disk_root.root
     disk.mkdir(f"{root}/tree/branch", parents=True)
     disk.open(f"{root}/tree/branch/leaf").append((b"x",))
     disk.open(f"{root}/stone").append((b"x",))
@@ -275,16 +280,16 @@ async def test_remove_deletes_trees_and_ignores_missing_paths(place: Place) -> N
     assert disk.listdir(root) == []
 
 
-async def test_removal_runs_after_earlier_operations(place: Place) -> None:
-    disk, paths = place.disk, [f"{place.root}/{number}" for number in range(20)]
+async def test_removal_runs_after_earlier_operations(disk_root: DiskRoot) -> None:
+    disk, paths = disk_root.disk, [f"{disk_root.root}/{number}" for number in range(20)]
     await asyncio.gather(
         *(disk.replace_atomically(path, b"x") for path in paths), disk.remove(paths[-1:])
     )
-    assert disk.listdir(place.root) == sorted(map(str, range(19)))
+    assert disk.listdir(disk_root.root) == sorted(map(str, range(19)))
 
 
-async def test_a_cancelled_caller_does_not_stop_the_work(place: Place) -> None:
-    disk, path = place.disk, f"{place.root}/a"
+async def test_a_cancelled_caller_does_not_stop_the_work(disk_root: DiskRoot) -> None:
+    disk, path = disk_root.disk, f"{disk_root.root}/a"
     replacing = asyncio.ensure_future(disk.replace_atomically(path, b"whole"))
     await asyncio.sleep(0)
     replacing.cancel()
@@ -293,8 +298,8 @@ async def test_a_cancelled_caller_does_not_stop_the_work(place: Place) -> None:
     assert disk.read_bytes(path) == b"whole"
 
 
-async def test_a_failure_reaches_the_caller(place: Place) -> None:
+async def test_a_failure_reaches_the_caller(disk_root: DiskRoot) -> None:
     with pytest.raises(FileNotFoundError):
-        await place.disk.fsync_dir(f"{place.root}/absent")
+        await disk_root.disk.fsync_dir(f"{disk_root.root}/absent")
     with pytest.raises(FileNotFoundError):
-        await place.disk.replace_atomically(f"{place.root}/absent/a", b"x")
+        await disk_root.disk.replace_atomically(f"{disk_root.root}/absent/a", b"x")

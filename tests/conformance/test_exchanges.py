@@ -51,13 +51,13 @@ AS_MUCH_AS_SERVED = {"api_keys", "finalized_features", "supported_features"}
 UNORDERED = {"configs"}
 
 # A single broker cannot give the same response for these lines, for the stated reasons.
-_OF_A_PRODUCER = "names a producer id that the recorded cluster gave out, also under a CRC"
+_OF_A_PRODUCER = "the request has a producer id of the recorded cluster, protected by a CRC"
 DIFFERENT = dict.fromkeys(range(65, 75), _OF_A_PRODUCER) | {
-    23: "asked of a broker that does not lead the partition",
-    31: "asked of a broker that does not lead the partition",
-    58: "lists groups that were made unrecorded",
-    81: "tells the state of a quorum of three",
-    85: "tells quotas that were set unrecorded",
+    23: "the recorded broker did not lead the partition",
+    31: "the recorded broker did not lead the partition",
+    58: "the response lists groups that were created outside the recording",
+    81: "the response describes a quorum of three nodes",
+    85: "the response has quotas that were set outside the recording",
 }
 
 
@@ -167,7 +167,7 @@ def test_response_equals_kafkas_response(
     exchange: Exchange, request: pytest.FixtureRequest
 ) -> None:
     if exchange.key not in SERVED:
-        pytest.skip("a stock broker does not advertise it")
+        pytest.skip("a default broker does not advertise this API")
     if exchange.line in DIFFERENT:
         pytest.skip(DIFFERENT[exchange.line])
     answer = request.getfixturevalue("answers")[exchange.line]

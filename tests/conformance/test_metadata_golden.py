@@ -50,13 +50,13 @@ def batches() -> Iterator[MetadataBatch]:
 
 def feed(target: Any, batch: MetadataBatch) -> None:
     """Replay a batch into a loader or a controller."""
-    place = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
+    position = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
     if batch.records is None:
-        target.skip_control_batch(**place)
+        target.skip_control_batch(**position)
     elif isinstance(target, MetadataLoader):
-        target.replay_batch(batch.records, **place)
+        target.replay_batch(batch.records, **position)
     else:
-        target.replay(batch.records, **place)
+        target.replay(batch.records, **position)
 
 
 def image_before(offset: int) -> MetadataImage:

@@ -132,14 +132,14 @@ def available() -> bool:
     try:
         install()
     except RuntimeError as error:
-        sys.stderr.write(f"Going on without Apache Kafka: {error}.\n")
+        sys.stderr.write(f"Continuing without Apache Kafka: {error}.\n")
         return False
     return True
 
 
 def _fetch(command: Sequence[str]) -> None:
     """Run Maven and print a dot for each downloaded file."""
-    sys.stderr.write(f"Fetching Apache Kafka {VERSION} into {home()}, once ")
+    sys.stderr.write(f"Downloading Apache Kafka {VERSION} into {home()} (needed only once) ")
     sys.stderr.flush()
     errors = []
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as maven:
@@ -176,7 +176,7 @@ def command(
 ) -> list[str]:
     """Return the command line that runs a class from Kafka's jars or from `classes`."""
     launcher = java()
-    assert launcher is not None, "install() comes first"
+    assert launcher is not None, "no suitable Java was found; call install() first"
     class_path = f"{home()}/libs/*" if classes is None else f"{home()}/libs/*:{classes}"
     options = (f"-Dlog4j2.configurationFile={LOGGING}", "-cp", class_path)
     if set(TOOL_FLAGS) <= set(flags) and CLASS_ARCHIVE.exists():

@@ -253,7 +253,7 @@ class RunningBroker:
 
     def spawn(self) -> None:
         """Start the process without waiting for it to respond."""
-        assert self.process is None, "the broker is running"
+        assert self.process is None, "the broker is already running"
         with self.output_file.open("ab") as output:
             self.process = subprocess.Popen(
                 self._command(),
@@ -287,7 +287,9 @@ class RunningBroker:
         except (BrokerDied, WaitTimedOut):
             state = f"exit code {process.poll()}"
             self.kill()
-            raise BrokerDied(f"no answer to {api} ({state}):\n{self.output_tail()}") from None
+            raise BrokerDied(
+                f"the broker did not respond to {api} ({state}):\n{self.output_tail()}"
+            ) from None
 
     def output_tail(self, lines: int = 40) -> str:
         text = self.output_file.read_text(errors="replace") if self.output_file.exists() else ""
@@ -320,7 +322,9 @@ class RunningBroker:
         except subprocess.TimeoutExpired:
             self.kill()
             tail = self.output_tail()
-            raise BrokerDied(f"still running {timeout_s} s after SIGTERM:\n{tail}") from None
+            raise BrokerDied(
+                f"the broker still runs {timeout_s} s after SIGTERM:\n{tail}"
+            ) from None
         self.process = None
         return code
 

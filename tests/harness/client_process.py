@@ -38,8 +38,8 @@ class ClientProcess:
         assert self.process.stdout is not None
         assert self.process.stderr is not None
         self._listeners = [
-            self._listen(self.process.stdout, self._heard),
-            self._listen(self.process.stderr, self._heard_error),
+            self._listen(self.process.stdout, self._on_stdout_line),
+            self._listen(self.process.stderr, self._on_stderr_line),
         ]
 
     def __enter__(self) -> Self:
@@ -52,23 +52,23 @@ class ClientProcess:
         return [f"{key}={value}" for key, value in settings.items()]
 
     @staticmethod
-    def _listen(stream: IO[str], heard: Callable[[str], None]) -> threading.Thread:
+    def _listen(stream: IO[str], on_line: Callable[[str], None]) -> threading.Thread:
         def listen() -> None:
             with stream:
                 for line in stream:
-                    heard(line)
+                    on_line(line)
 
         thread = threading.Thread(target=listen, daemon=True)
         thread.start()
         return thread
 
-    def _heard(self, line: str) -> None:
+    def _on_stdout_line(self, line: str) -> None:
         self.events.append(json.loads(line))
 
-    def _heard_error(self, line: str) -> None:
+    def _on_stderr_line(self, line: str) -> None:
         self.errors.append(line.rstrip())
 
-    def _said(self, event: str) -> list[dict[str, Any]]:
+    def _events_of(self, event: str) -> list[dict[str, Any]]:
         return [each for each in self.events if each["event"] == event]
 
     def ask(self, command: str, *answers: str) -> dict[str, Any]:
@@ -85,20 +85,20 @@ class ClientProcess:
     def finish(self) -> None:
         """Make the client leave its group, and check that it exits with status 0."""
         self._command("leave")
-        self._ended()
-        assert self.process.returncode == 0, self.story()
+        self._wait_for_exit()
+        assert self.process.returncode == 0, self.diagnostics()
 
     def kill(self) -> None:
         """Kill the process with SIGKILL, so that it cannot leave its group."""
         self.process.kill()
-        self._ended()
+        self._wait_for_exit()
 
     def _command(self, word: str) -> None:
         assert self.process.stdin is not None
         self.process.stdin.write(word + "\n")
         self.process.stdin.flush()
 
-    def _ended(self, timeout_s: float = TIMEOUT_S) -> None:
+    def _wait_for_exit(self, timeout_s: float = TIMEOUT_S) -> None:
         self.process.wait(timeout_s)
         for listener in self._listeners:
             listener.join()
@@ -109,12 +109,12 @@ class ClientProcess:
         wait_for_clients([self], condition, timeout_s=timeout_s)
 
     def assert_alive(self) -> None:
-        assert self.process.poll() is None, f"the client exited: {self.story()}"
+        assert self.process.poll() is None, f"the client exited: {self.diagnostics()}"
 
-    def story(self) -> str:
+    def diagnostics(self) -> str:
         """Return the client's id, latest events and latest errors, for a failure message."""
         shown = [each for each in self.events if each["event"] != "record"][-6:]
-        return f"{self.client_id} said {shown} {self.errors[-6:]}"
+        return f"{self.client_id}: last events {shown}, last errors {self.errors[-6:]}"
 
 
 def wait_for_clients(
@@ -133,6 +133,6 @@ def wait_for_clients(
         return result
 
     def describe() -> str:
-        return "\n".join([what, *(client.story() for client in clients)])
+        return "\n".join([what, *(client.diagnostics() for client in clients)])
 
     wait_until(probe, what=describe, timeout_s=timeout_s)

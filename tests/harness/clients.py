@@ -21,7 +21,7 @@ with warnings.catch_warnings():
     import kafka  # type: ignore[import-untyped]  # no type stubs
 
 # This ignores the same warning in modules that kafka-python imports later.
-THEIR_WARNINGS = pytest.mark.filterwarnings(r"ignore::DeprecationWarning:kafka\.")
+IGNORE_KAFKA_PYTHON_WARNINGS = pytest.mark.filterwarnings(r"ignore::DeprecationWarning:kafka\.")
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 READ_TIMEOUT_S = 60
@@ -108,25 +108,31 @@ class ConfluentKafka:
             while len(stored) < expected:
                 wanted = min(10_000, expected - len(stored))
                 batch = consumer.consume(wanted, READ_TIMEOUT_S)  # This blocks until all arrive.
-                assert batch, f"{len(stored)} of {expected} records came, then nothing"
+                assert batch, f"timed out after {len(stored)} of {expected} records"
                 stored += map(self._stored, batch)
             return stored
         finally:
             consumer.close()
 
     @staticmethod
-    def _end(consumer: confluent_kafka.Consumer, place: confluent_kafka.TopicPartition) -> int:
+    def _end(
+        consumer: confluent_kafka.Consumer, topic_partition: confluent_kafka.TopicPartition
+    ) -> int:
         """Return the high watermark, retrying while a new leader does not know it yet."""
 
         def high_watermark() -> int:
             try:
-                return int(consumer.get_watermark_offsets(place, timeout=READ_TIMEOUT_S)[1])
+                return int(
+                    consumer.get_watermark_offsets(topic_partition, timeout=READ_TIMEOUT_S)[1]
+                )
             except confluent_kafka.KafkaException as error:
                 if error.args[0].code() != confluent_kafka.KafkaError.OFFSET_NOT_AVAILABLE:
                     raise
                 return -1
 
-        return wait_until(high_watermark, lambda offset: offset >= 0, what=f"the end of {place}")
+        return wait_until(
+            high_watermark, lambda offset: offset >= 0, what=f"the end of {topic_partition}"
+        )
 
     @staticmethod
     def _stored(message: confluent_kafka.Message) -> Stored:
@@ -188,7 +194,7 @@ class AioKafka:
             stored: list[Stored] = []
             while len(stored) < expected:
                 batches = await consumer.getmany(timeout_ms=READ_TIMEOUT_S * 1000)
-                assert batches, f"{len(stored)} of {expected} records came, then nothing"
+                assert batches, f"timed out after {len(stored)} of {expected} records"
                 for where, batch in batches.items():
                     stored += [Stored(where.partition, r.offset, r.key, r.value) for r in batch]
             return stored
@@ -229,7 +235,7 @@ class KafkaPython:
             stored: list[Stored] = []
             while len(stored) < expected:
                 batches = consumer.poll(READ_TIMEOUT_S * 1000, max_records=20_000)
-                assert batches, f"{len(stored)} of {expected} records came, then nothing"
+                assert batches, f"timed out after {len(stored)} of {expected} records"
                 for where, batch in batches.items():
                     stored += [Stored(where.partition, r.offset, r.key, r.value) for r in batch]
             return stored
@@ -245,6 +251,6 @@ def by_partition(stored: Sequence[Stored]) -> dict[int, list[Keyed]]:
     grouped: dict[int, list[Keyed]] = {}
     for record in stored:
         partition = grouped.setdefault(record.partition, [])
-        assert record.offset == len(partition), f"offset {record.offset} at place {len(partition)}"
+        assert record.offset == len(partition), f"offset {record.offset} at index {len(partition)}"
         partition.append(Keyed(record.key, record.value))
     return grouped

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Self
 
 from harness.broker import Software, new_id, target
+from harness.cluster_client import CLUSTER_TIMEOUT_S, ClusterClient
 from harness.cluster_node import Node
-from harness.cluster_questions import CLUSTER_TIMEOUT_S, AskedCluster
 
 # With three replicas and a minimum ISR of two, acknowledged data survives the loss of one node.
 SETTINGS = {
@@ -24,7 +24,7 @@ SETTINGS = {
 }
 
 
-class RunningCluster(AskedCluster):
+class RunningCluster(ClusterClient):
     """`count` combined nodes on fixed ports. Their directories outlive their processes."""
 
     def __init__(
@@ -36,21 +36,21 @@ class RunningCluster(AskedCluster):
         *,
         first_id: int = 0,
         dynamic: bool = False,
-        places: Sequence[tuple[str, Sequence[str]]] | None = None,
+        hosts_and_launchers: Sequence[tuple[str, Sequence[str]]] | None = None,
     ) -> None:
-        """`places` gives each node's address and launcher command.
+        """`hosts_and_launchers` gives each node's address and launcher command.
 
         With `dynamic`, the voter set is stored in the metadata log (KIP-853).
         """
         chosen = software or target()
         kinds = [chosen] * count if isinstance(chosen, Software) else list(chosen)
-        where = places or [("127.0.0.1", ())] * len(kinds)
+        where = hosts_and_launchers or [("127.0.0.1", ())] * len(kinds)
         self.dynamic = dynamic
         self.cluster_id = new_id()
         self.settings = SETTINGS | dict(settings or {})
         super().__init__(
-            Node(directory / f"node-{first_id + index}", kind, first_id + index, *place)
-            for index, (kind, place) in enumerate(zip(kinds, where, strict=True))
+            Node(directory / f"node-{first_id + index}", kind, first_id + index, *location)
+            for index, (kind, location) in enumerate(zip(kinds, where, strict=True))
         )
         self.node_settings = self.settings | self._quorum()
         for node in self.nodes:

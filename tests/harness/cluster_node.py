@@ -10,7 +10,7 @@ from harness import apache
 from harness.broker import PROJECT, BrokerDied, RunningBroker, Software, new_id
 from harness.peer import Peer
 
-ANSWER_S = 3.0
+RESPONSE_TIMEOUT_S = 3.0
 
 
 class Node(RunningBroker):
@@ -30,7 +30,7 @@ class Node(RunningBroker):
         self.paused = False
 
     @property
-    def answers(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the node's process is running and not paused."""
         return self.process is not None and not self.paused and self.process.poll() is None
 
@@ -76,7 +76,7 @@ class Node(RunningBroker):
         assert self.process is not None
         self.process.send_signal(number)
 
-    def peer(self, timeout_s: float = ANSWER_S) -> Peer:
+    def peer(self, timeout_s: float = RESPONSE_TIMEOUT_S) -> Peer:
         return Peer(self.host, self.port, timeout_s)
 
     def _command(self) -> list[str]:

@@ -89,7 +89,7 @@ class World:
 
     async def committed(self) -> dict[int, int]:
         offsets = await self.admin.list_group_offsets(self.name)
-        return {place.partition: offset for place, offset in offsets.items()}
+        return {topic_partition.partition: offset for topic_partition, offset in offsets.items()}
 
     async def member_count(self) -> int:
         return len((await self.admin.describe_group(self.name)).members)

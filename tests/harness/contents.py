@@ -22,7 +22,7 @@ class Written(NamedTuple):
     headers: Headers = ()
 
 
-class Shown(NamedTuple):
+class ConsumedRecord(NamedTuple):
     """A consumed record. `timestamp` is a pair of the timestamp type and milliseconds."""
 
     partition: int
@@ -87,7 +87,9 @@ def produce(
         end(TIMEOUT_S)
 
 
-def read(bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = True) -> list[Shown]:
+def read(
+    bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = True
+) -> list[ConsumedRecord]:
     """Read all records of the first `partitions` partitions.
 
     With `committed`, read with isolation level read_committed, up to the last stable offset.
@@ -112,11 +114,11 @@ def read(bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = T
                 for index in range(partitions)
             ]
         )
-        shown: list[Shown] = []
+        shown: list[ConsumedRecord] = []
         unfinished = set(range(partitions))
         while unfinished:
             message = consumer.poll(TIMEOUT_S)
-            assert message is not None, f"{topic}: {len(shown)} records came, then nothing"
+            assert message is not None, f"timed out reading {topic} after {len(shown)} records"
             error = message.error()
             if error is None:
                 shown.append(_shown(message))
@@ -130,12 +132,12 @@ def read(bootstrap: str, topic: str, *, partitions: int = 1, committed: bool = T
         consumer.close()
 
 
-def _shown(message: confluent_kafka.Message) -> Shown:
+def _shown(message: confluent_kafka.Message) -> ConsumedRecord:
     partition, offset = message.partition(), message.offset()
     assert partition is not None
     assert offset is not None
     headers: list[Any] = list(message.headers() or ())
-    return Shown(
+    return ConsumedRecord(
         partition,
         offset,
         message.timestamp(),

@@ -254,7 +254,7 @@ class ControllerWorld:
             self._records += 1
             leader.log(topic).append(self._records)
             if all(self.fetch(topic, member, leader) for member in view.isr):
-                assert not acknowledged, "two leaders acknowledge"
+                assert not acknowledged, "two leaders acknowledged the same write"
                 self.acknowledged.setdefault(topic, []).append(self._records)
                 acknowledged = True
         return acknowledged
@@ -280,11 +280,11 @@ class ControllerWorld:
         """Return the followers whose last fetch reached the leader's log end in its
         current epoch.
         """
-        place = (leader.view[topic].leader_epoch, len(leader.log(topic)))
+        position = (leader.view[topic].leader_epoch, len(leader.log(topic)))
         return [
             follower
             for (name, follower), fetched in sorted(leader.fetched.items())
-            if name == topic and fetched[:2] == place
+            if name == topic and fetched[:2] == position
         ]
 
     def flush(self, broker_id: int) -> None:

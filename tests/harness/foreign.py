@@ -58,4 +58,4 @@ if __name__ == "__main__":
     try:
         install()
     except (RuntimeError, subprocess.CalledProcessError) as error:
-        sys.exit(f"make interop needs its foreign tools: {error}")
+        sys.exit(f"Cannot install the tools that `make interop` needs: {error}")

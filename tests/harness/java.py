@@ -110,5 +110,5 @@ class JavaConsole:
             arguments += ["--formatter-property", f"print.{shown}=true"]
         output = tool("kafka-console-consumer", *arguments).encode()
         found = [match.groups() for line in output.splitlines() if (match := _LINE.match(line))]
-        assert len(found) == count, f"{len(found)} of {count} records are shown"
+        assert len(found) == count, f"the console consumer printed {len(found)} of {count} records"
         return [Stored(int(p), int(offset), key, value) for p, offset, key, value in found]

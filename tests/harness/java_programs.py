@@ -49,7 +49,9 @@ def archive_classes() -> None:
 
 
 def command(main_class: str, *arguments: str) -> list[str]:
-    assert (CLASSES / f"{main_class}.class").exists(), "not compiled; see `make interop`"
+    assert (CLASSES / f"{main_class}.class").exists(), (
+        "the Java programs are not compiled; run `make foreign`"
+    )
     return apache.command(main_class, arguments, apache.TOOL_FLAGS, CLASSES)
 
 
@@ -78,7 +80,7 @@ class ToolHost:
             self._process.stdin.flush()
             lines: list[str] = []
             while not (line := self._process.stdout.readline()).startswith(_END):
-                assert line, f"the tool ended after {lines}"
+                assert line, f"the JVM exited unexpectedly after printing {lines}"
                 lines.append(line)
         return int(line.removeprefix(_END)), "".join(lines)
 

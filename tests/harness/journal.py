@@ -203,25 +203,25 @@ def tiles(of_partition: Iterable[Span], end_offset: int) -> array[int]:
         by_start.setdefault(span.start, []).append(span)
     whole = array("I")
     passed = {end_offset}
-    while (place := len(whole)) < end_offset:
-        passed.add(place)
-        here = by_start.get(place, [])
-        begun = [span for span in here if span.committed > place]
+    while (offset := len(whole)) < end_offset:
+        passed.add(offset)
+        here = by_start.get(offset, [])
+        begun = [span for span in here if span.committed > offset]
         if not begun:
-            begun = [span for span in here if _went_on(span, by_start, end_offset)]
+            begun = [span for span in here if _attempt_succeeded(span, by_start, end_offset)]
         if len(begun) != 1:
-            what = f"committed twice: {begun}" if begun else "committed by nobody"
+            what = f"committed twice: {begun}" if begun else "not committed by any member"
             others = sorted(by_start)
-            raise TilingError(f"{place} of {end_offset} is {what}; begun at {others}")
+            raise TilingError(f"offset {offset} of {end_offset} is {what}; spans start at {others}")
         (span,) = begun
-        whole.extend(span.checksums[: _end_of_tile(span, by_start, end_offset) - place])
+        whole.extend(span.checksums[: _end_of_tile(span, by_start, end_offset) - offset])
     strays = [span for start, here in by_start.items() if start not in passed for span in here]
     if strays:
-        raise TilingError(f"begun where nobody had committed: {strays}")
+        raise TilingError(f"these spans start at an offset that was never committed: {strays}")
     return whole
 
 
-def _went_on(span: Span, by_start: Mapping[int, object], end_offset: int) -> bool:
+def _attempt_succeeded(span: Span, by_start: Mapping[int, object], end_offset: int) -> bool:
     """Return whether the span's unconfirmed commit succeeded, as shown by a span starting there."""
     unknown = span.attempted
     return unknown is not None and (unknown in by_start or unknown == end_offset)
@@ -229,7 +229,9 @@ def _went_on(span: Span, by_start: Mapping[int, object], end_offset: int) -> boo
 
 def _end_of_tile(span: Span, by_start: Mapping[int, object], end_offset: int) -> int:
     known = span.committed
-    if known > span.start and (known in by_start or not _went_on(span, by_start, end_offset)):
+    if known > span.start and (
+        known in by_start or not _attempt_succeeded(span, by_start, end_offset)
+    ):
         return known
     assert span.attempted is not None
     return span.attempted

@@ -108,18 +108,18 @@ class Member(ClientProcess):
     @property
     def owned(self) -> frozenset[int] | None:
         """The partitions that the member owns now, or None before its first assignment."""
-        told = self._said("owns")
+        told = self._events_of("owns")
         return frozenset(told[-1]["partitions"]) if told else None
 
     @property
     def changes_count(self) -> int:
         """The number of assignments and revocations so far, even those that changed nothing."""
-        return len(self._said("owns"))
+        return len(self._events_of("owns"))
 
     @property
     def read(self) -> list[Read]:
         """The records that the member has consumed, in order."""
-        records = self._said("record")
+        records = self._events_of("record")
         return [Read(each["partition"], each["offset"], each["value"]) for each in records]
 
     def commit(self) -> bool:
@@ -135,11 +135,11 @@ class Member(ClientProcess):
         A static member stays in the group.
         """
         self._command("leave")
-        self._ended()
-        assert self._said("left"), self.story()
+        self._wait_for_exit()
+        assert self._events_of("left"), self.diagnostics()
 
-    def story(self) -> str:
-        return f"{super().story()}, owns {self.owned}"
+    def diagnostics(self) -> str:
+        return f"{super().diagnostics()}, owns {self.owned}"
 
 
 class KcatMember(Member):
@@ -164,13 +164,13 @@ class KcatMember(Member):
             arguments += ["-X", f"{key}={value}"]
         return [*arguments, "-G", settings["group"], settings["topic"]]
 
-    def _heard(self, line: str) -> None:
+    def _on_stdout_line(self, line: str) -> None:
         partition, offset, value = line.split(maxsplit=2)
         record = {"partition": int(partition), "offset": int(offset), "value": value.rstrip()}
         self.events.append({"event": "record"} | record)
 
-    def _heard_error(self, line: str) -> None:
-        super()._heard_error(line)
+    def _on_stderr_line(self, line: str) -> None:
+        super()._on_stderr_line(line)
         if (found := self._REBALANCED.match(line)) is not None:
             has = self._PARTITION.findall(found[2]) if found[1] == "assigned" else []
             self.events.append({"event": "owns", "partitions": list(map(int, has))})
@@ -181,8 +181,8 @@ class KcatMember(Member):
 
     def leave(self) -> None:
         self.process.send_signal(signal.SIGTERM)
-        self._ended()
-        assert self.process.returncode == 0, self.story()
+        self._wait_for_exit()
+        assert self.process.returncode == 0, self.diagnostics()
 
 
 def librdkafka_security(given: dict[str, str]) -> dict[str, str]:

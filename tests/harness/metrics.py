@@ -35,8 +35,8 @@ class Samples:
                 continue
             found = _SAMPLE.fullmatch(line)
             assert found, line
-            assert found["name"] == family, f"outside of its family: {line}"
-            assert (family, found["labels"]) not in seen, f"twice: {line}"
+            assert found["name"] == family, f"a sample is outside its metric family: {line}"
+            assert (family, found["labels"]) not in seen, f"a sample is duplicated: {line}"
             seen.add((family, found["labels"]))
             pairs = re.findall(_LABEL, found["labels"] or "")
             labels = {name: _unescaped(value) for name, value in pairs} | {"instance": instance}

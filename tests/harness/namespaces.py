@@ -44,7 +44,7 @@ class Network:
         return [f"{self._prefix}.{number}.2" for number in range(1, self._count + 1)]
 
     @property
-    def places(self) -> list[tuple[str, Sequence[str]]]:
+    def hosts_and_launchers(self) -> list[tuple[str, Sequence[str]]]:
         """The address and the launcher command of each host, for `RunningCluster`."""
         return [
             (host, ("ip", "netns", "exec", self._namespace(number)))

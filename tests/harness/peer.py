@@ -247,7 +247,7 @@ def batches_of(data: bytes | memoryview) -> list[memoryview]:
     found = []
     while view:
         size = read_header(view).size_bytes
-        assert size <= len(view), "a batch is cut"
+        assert size <= len(view), "the last batch is truncated"
         found.append(view[:size])
         view = view[size:]
     return found

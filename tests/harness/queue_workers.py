@@ -55,7 +55,7 @@ class QueueWorker(ClientProcess):
         where = {"bootstrap": bootstrap, "group": group, "topic": topic}
         super().__init__(program, where | {"library": library, "client": library})
 
-    def _heard(self, line: str) -> None:
+    def _on_stdout_line(self, line: str) -> None:
         event = json.loads(line)
         if event["event"] == "record":
             job = event["value"]
@@ -77,7 +77,7 @@ def finished(workers: Iterable[QueueWorker]) -> set[str]:
     return set().union(*(worker.finished for worker in workers))
 
 
-def assert_worked_off(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> None:
+def assert_no_job_lost_or_repeated(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> None:
     """Assert that no job was lost, or redelivered after the broker had confirmed its completion."""
     assert finished(workers) == set(jobs)
     for worker in workers:
@@ -87,10 +87,12 @@ def assert_worked_off(workers: Sequence[QueueWorker], jobs: Iterable[str]) -> No
                 for each in other.deliveries
                 if worker.answered.get(each.job, each.since_ms) < each.since_ms
             ]
-            assert not again, f"{worker.client_id} had finished what {other.client_id} got: {again}"
+            assert not again, (
+                f"{other.client_id} got jobs that {worker.client_id} finished: {again}"
+            )
 
 
-def assert_undisturbed(workers: Sequence[QueueWorker], jobs: Sequence[str]) -> None:
+def assert_exact_deliveries(workers: Sequence[QueueWorker], jobs: Sequence[str]) -> None:
     """Assert that each job was delivered once, or twice if released, and confirmed as complete."""
     delivered = [(each.job, each.delivery_count) for one in workers for each in one.deliveries]
     expected = [(job, 1) for job in jobs] + [(job, 2) for job in jobs if job.endswith("7")]

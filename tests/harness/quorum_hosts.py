@@ -224,7 +224,7 @@ class SimulatedNode:
         quorum.on_elected(lambda epoch: self.cluster.elected(node_id, epoch))
         quorum.on_publish(lambda image, delta: self.cluster.published(self, process, delta))
         await process.start()
-        assert self._stopping is not None, "start"
+        assert self._stopping is not None
         await self._stopping
         self.process = None
         await process.stop()
@@ -235,7 +235,7 @@ class SimulatedNode:
 
     # -- durable state
 
-    def sure_epoch(self) -> int:
+    def durable_epoch(self) -> int:
         """Return the epoch that this node would remember after any power loss."""
         data = self.disk.surely(f"{METADATA_LOG}/{FILE_NAME}")
         return ElectionState.decode(data).epoch if data else 0
@@ -307,7 +307,7 @@ class SimulatedQuorum:
             raise Violation(self.violations[0])
 
     async def elect(self) -> SimulatedNode:
-        await self.until("somebody leads", self.leader)
+        await self.until("a leader", self.leader)
         leader = self.leader()
         assert leader is not None
         return leader
@@ -346,21 +346,23 @@ class SimulatedQuorum:
         before = self.leaders.setdefault(epoch, node_id)
         if before != node_id:
             self._violated(f"nodes {before} and {node_id} both lead epoch {epoch}")
-        sure = [self.node(voter).sure_epoch() >= epoch for voter in self.voters]
+        sure = [self.node(voter).durable_epoch() >= epoch for voter in self.voters]
         if sum(sure) * 2 <= len(sure):
-            self._violated(f"epoch {epoch} is led, and only {sum(sure)} votes are on disk")
+            self._violated(f"epoch {epoch} has a leader, but only {sum(sure)} votes are on disk")
 
     def published(self, node: SimulatedNode, process: QuorumProcess, delta: MetadataDelta) -> None:
         quorum = process.quorum
         offset, state = quorum.image.offset, values(quorum.image)
         known = self.states.setdefault(offset, state)
         if known != state:
-            self._violated(f"node {node.node_id}: at offset {offset} {state}, elsewhere {known}")
+            self._violated(f"node {node.node_id} has {state} at offset {offset}, others {known}")
         controller = process.controller
         if controller is not None and not quorum.is_leader:
             standing = controller.image.offset, values(controller.image)
             if standing != (offset, state):
-                self._violated(f"node {node.node_id} stands by and its controller has {standing}")
+                self._violated(
+                    f"standby controller {node.node_id} has uncommitted state {standing}"
+                )
         self.deltas.append((node.node_id, delta))
 
     def _require_majority(self, offset: int, value: str) -> None:
@@ -372,7 +374,7 @@ class SimulatedQuorum:
                 for batch in batches
             ) or bool(batches and batches[0].last_offset > offset)
         if holders * 2 <= len(self.voters):
-            self._violated(f"offset {offset} is acknowledged, and {holders} have it on disk")
+            self._violated(f"offset {offset} is acknowledged, but only {holders} have it on disk")
 
     async def settle(self) -> None:
         """After the faults, wait for a leader and check that a new write reaches every node."""
@@ -383,7 +385,7 @@ class SimulatedQuorum:
             self.write()
             return len(self.acknowledged) > before
 
-        await self.until("something is acknowledged", is_written)
+        await self.until("an acknowledged write", is_written)
         last = max(self.acknowledged)
 
         def is_everywhere() -> bool:
@@ -391,7 +393,7 @@ class SimulatedQuorum:
                 node.quorum is not None and node.quorum.image.offset >= last for node in self.nodes
             )
 
-        await self.until("all have what was acknowledged", is_everywhere)
+        await self.until("all nodes to apply the acknowledged writes", is_everywhere)
         for node in self.nodes:
             assert node.process is not None
             if node.process.failures:

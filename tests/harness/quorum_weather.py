@@ -18,7 +18,7 @@ Scenario = Callable[[SimulatedQuorum], Coroutine[None, None, None]]
 STORM_ROUNDS = 12
 
 
-class Weather:
+class FaultInjector:
     """Injects or heals one random fault at a time."""
 
     def __init__(self, cluster: SimulatedQuorum) -> None:
@@ -71,16 +71,16 @@ class Weather:
 
 
 async def storm(cluster: SimulatedQuorum) -> None:
-    weather = Weather(cluster)
+    faults = FaultInjector(cluster)
     cluster.start()
     for _ in range(STORM_ROUNDS):
         for _ in range(5):
             cluster.write(1 + int(cluster.random.random() * 3))
             await cluster.wait(cluster.random.random() * 0.4)
-        await weather.change()
-    weather.heal()
-    await cluster.until("nobody is stopping", lambda: not any(n.is_stopping for n in cluster.nodes))
-    weather.start()
+        await faults.change()
+    faults.heal()
+    await cluster.until("shutdowns to end", lambda: not any(n.is_stopping for n in cluster.nodes))
+    faults.start()
     await cluster.settle()
 
 

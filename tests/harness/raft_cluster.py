@@ -106,7 +106,7 @@ class MemoryLog:
     def truncate(self, end_offset: int) -> None:
         while self.batches and self.batches[-1][1] > end_offset:
             self.batches.pop()
-        assert self.log_end_offset == end_offset, "cut within a batch"
+        assert self.log_end_offset == end_offset, "the log was truncated inside a batch"
         self.durable_end = min(self.durable_end, end_offset)
 
     def read(self, offset: int, max_bytes: int) -> bytes:
@@ -191,14 +191,14 @@ class Member:
         self.step(RequestReceived(answered, request))
 
     def step(self, event: Event) -> None:
-        before = self._standing()
+        before = self._role()
         effects = self.node.step(event, self.cluster.now_ms)
-        after = self._standing()
+        after = self._role()
         if before != after:
             self.cluster.tell(f"{self.node_id} is {after}")
         self.carry_out(effects)
 
-    def _standing(self) -> str:
+    def _role(self) -> str:
         state = self.node.state
         follows = f" of {state.leader_id}" if isinstance(state, FollowerState) else ""
         name = type(state).__name__.removesuffix("State")
@@ -255,7 +255,7 @@ class Member:
                 data = bytearray(batch.data)
             self.log.append(bytes(data))
         if self.cluster.dynamic and self.node.voters != self.history().voters:
-            raise Violation(f"node {self.node_id}: its voters are not those of its log")
+            raise Violation(f"node {self.node_id}: the voter set does not match the log")
 
     def _timer(self) -> None:
         if self.timer_ms is not None and self.timer_ms <= self.cluster.now_ms:
@@ -469,7 +469,7 @@ class RaftCluster:
         leaders could derive voter sets whose majorities do not overlap.
         """
         if leader.history().offset >= self.committed_end:
-            raise Violation(f"node {leader.node_id}: the change of voters before is not committed")
+            raise Violation(f"node {leader.node_id}: the previous voter change is not committed")
         if all(known != epoch for known, _ in self.committed_batches.values()):
             raise Violation(f"node {leader.node_id}: nothing of epoch {epoch} is committed")
 
@@ -482,7 +482,9 @@ class RaftCluster:
                 break
             known = self.committed_batches.setdefault(base, (epoch, batch))
             if known != (epoch, batch):
-                raise Violation(f"node {member.node_id}: offset {base} was committed as another")
+                raise Violation(
+                    f"node {member.node_id}: offset {base} was committed with different data"
+                )
         self.tell(f"{member.node_id} knows that all below {high_watermark} is committed")
         if high_watermark > self.committed_end:
             self.committed_end = high_watermark
@@ -506,7 +508,7 @@ def batch_count(cluster: RaftCluster) -> int:
     return sum(not read_header(batch).is_control for _, batch in cluster.committed_batches.values())
 
 
-def weather(cluster: RaftCluster) -> None:
+def inject_random_fault(cluster: RaftCluster) -> None:
     """Inject or heal one random fault."""
     draw = cluster.random.random()
     victim = cluster.members[int(cluster.random.random() * len(cluster.members))]
@@ -533,7 +535,7 @@ def storm(seed: int) -> RaftCluster:
         for index in range(5):
             cluster.append(b"%d/%d" % (number, index))
             cluster.run(cluster.now_ms + cluster.draw(1, 400))
-        weather(cluster)
+        inject_random_fault(cluster)
     cluster.heal()
     for member in cluster.members:
         if not member.alive:
@@ -549,11 +551,11 @@ def settle(cluster: RaftCluster) -> None:
             break
     before = cluster.committed_end
     cluster.run(cluster.now_ms + 8000)
-    assert cluster.append(b"the end"), "nobody leads"
+    assert cluster.append(b"the end"), "there is no leader"
     cluster.run(cluster.now_ms + 2000)
-    assert cluster.committed_end > before, "nothing is committed any more"
+    assert cluster.committed_end > before, "the quorum no longer commits records"
     leader = cluster.leader()
-    assert leader is not None, "nobody leads"
-    assert leader.node_id in leader.node.voters, "who votes no more leads"
+    assert leader is not None, "there is no leader"
+    assert leader.node_id in leader.node.voters, "the leader is not a voter"
     ends = {member.high_watermark for member in cluster.members}
-    assert ends == {cluster.committed_end}, f"seed {cluster.seed}: the members know {ends}"
+    assert ends == {cluster.committed_end}, f"seed {cluster.seed}: the high watermarks are {ends}"

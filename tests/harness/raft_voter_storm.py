@@ -6,7 +6,7 @@ after its election, and the network is partitioned again during elections.
 """
 
 from harness.raft_cluster import ROUNDS as UPGRADE_ROUNDS
-from harness.raft_cluster import Member, RaftCluster, weather
+from harness.raft_cluster import Member, RaftCluster, inject_random_fault
 
 ROUNDS = 15
 _CHANGES = 6
@@ -81,14 +81,14 @@ def storm_over_an_upgrade(seed: int) -> RaftCluster:
             cluster.run(cluster.now_ms + cluster.draw(1, 400))
             if cluster.random.random() < 0.3:
                 cluster.raise_kraft_version()
-            _ask_whoever_leads(cluster)
-        weather(cluster)
+            _request_random_voter_change(cluster)
+        inject_random_fault(cluster)
     cluster.heal()
     start_all(cluster)
     return cluster
 
 
-def _ask_whoever_leads(cluster: RaftCluster) -> None:
+def _request_random_voter_change(cluster: RaftCluster) -> None:
     """Ask the leader to add or remove a random node, even if the request makes no sense."""
     node_id = int(cluster.random.random() * len(cluster.members))
     if cluster.random.random() < 0.5:

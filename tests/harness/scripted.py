@@ -141,7 +141,7 @@ class ScriptedCluster:
                     return produced(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 return self.store(request)
             case other:
-                raise AssertionError(f"nobody has said what {other.name} is answered")
+                raise AssertionError(f"no response is scripted for {other.name}")
 
     def store(self, request: ProduceRequest) -> ProduceResponse:
         """Store a produced batch, checking its sequence number as a leader does."""

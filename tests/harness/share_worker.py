@@ -30,7 +30,7 @@ from minikafka.server.coordinators.share.state import SharePartitionKey, StateBa
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
 
 T = TypeVar("T")
-Said = tuple[int, int, int | list[int]]
+Acknowledgement = tuple[int, int, int | list[int]]
 """An acknowledgement: the first offset, the last offset, and one type or a type per offset."""
 Acquired = list[tuple[int, int, int]]
 """Acquired ranges, each with its first offset, last offset and delivery count."""
@@ -182,9 +182,11 @@ class Worker:
         """The base offsets of the batches in the last response."""
         return [h.base_offset for each in self.partitions for _, h in walk(each.records)]
 
-    async def fetch(self, *said: Said, partitions: Sequence[int] = (0,), **fields: Any) -> Acquired:
+    async def fetch(
+        self, *acks: Acknowledgement, partitions: Sequence[int] = (0,), **fields: Any
+    ) -> Acquired:
         """Send one ShareFetch and return the acquired ranges, merging equal adjacent ones."""
-        batches = _batches(share_fetch, said)
+        batches = _batches(share_fetch, acks)
         named = [
             share_fetch.FetchPartition(partition_index=index, acknowledgement_batches=batches)
             for index in partitions
@@ -204,13 +206,13 @@ class Worker:
         """Fetch until some records are acquired, and return their ranges."""
         return await eventually(lambda: self.fetch(**fields))
 
-    async def acknowledge(self, *said: Said, **fields: Any) -> ErrorCode:
+    async def acknowledge(self, *acks: Acknowledgement, **fields: Any) -> ErrorCode:
         """Send one ShareAcknowledge for the first partition.
 
         Return the response's top-level error, or else the partition's error.
         """
         named = share_acknowledge.AcknowledgePartition(
-            acknowledgement_batches=_batches(share_acknowledge, said)
+            acknowledgement_batches=_batches(share_acknowledge, acks)
         )
         topic = share_acknowledge.AcknowledgeTopic(topic_id=self.queue.topic_id, partitions=[named])
         await self._ask(share_acknowledge.ShareAcknowledgeRequest, {"topics": [topic]} | fields)
@@ -224,14 +226,14 @@ class Worker:
             self.epoch = fields["share_session_epoch"] + 1
 
 
-def _batches(messages: Any, said: Sequence[Said]) -> list[Any]:
+def _batches(messages: Any, acks: Sequence[Acknowledgement]) -> list[Any]:
     return [
         messages.AcknowledgementBatch(
             first_offset=first,
             last_offset=last,
             acknowledge_types=types if isinstance(types, list) else [types],
         )
-        for first, last, types in said
+        for first, last, types in acks
     ]
 
 

@@ -26,7 +26,7 @@ class TransactionalProducer(ClientProcess):
     def do(self, *commands: str) -> None:
         """Run the commands in order, and assert that each succeeds."""
         for command in commands:
-            assert self.refusal(command) is None, f"{command}: {self.story()}"
+            assert self.refusal(command) is None, f"{command}: {self.diagnostics()}"
 
     def refusal(self, command: str) -> str | None:
         """Run a command, and return the library's error message, or None if it succeeds."""

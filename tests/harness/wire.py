@@ -37,7 +37,7 @@ class AnswerError(Exception):
     """A response had an unexpected error code."""
 
     def __init__(self, what: str, code: int) -> None:
-        super().__init__(f"{what} answers error {code}")
+        super().__init__(f"{what} returned error code {code}")
         self.code = code
 
 
@@ -117,7 +117,7 @@ class Reader:
 
     def take(self, size: int) -> bytes:
         taken = self.data[self.position : self.position + size]
-        assert len(taken) == size, "answer ends early"
+        assert len(taken) == size, "the response is truncated"
         self.position += size
         return taken
 

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from harness import apache, kcat
 from harness.broker import RunningBroker
-from harness.clients import THEIR_WARNINGS
+from harness.clients import IGNORE_KAFKA_PYTHON_WARNINGS
 
 HERE = Path(__file__).parent
 LONGEST = {
-    "test_both_ways",
+    "test_directory_handover",
     "test_compaction",
     "test_members_in_a_cluster",
     "test_members_of_every_client",
@@ -24,7 +24,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.is_relative_to(HERE):
             item.add_marker(pytest.mark.interop)
-            item.add_marker(THEIR_WARNINGS)
+            item.add_marker(IGNORE_KAFKA_PYTHON_WARNINGS)
     items.sort(key=lambda item: item.path.parent != HERE or item.path.stem not in LONGEST)
 
 

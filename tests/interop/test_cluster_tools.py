@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from harness import apache
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_partitions, wait_for_preferred_leaders
 from harness.cluster_node import Node
 from harness.java_programs import ToolHost
 
@@ -123,7 +124,7 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     cluster, victim = tools.cluster, tools.victim
     victim.kill()
     cluster.wait_in_sync(LED, count=2)
-    cluster.wait_for_partitions("the loss of the leader", [ALONE], lambda each: each.leader_id < 0)
+    wait_for_partitions(cluster, "the loss of the leader", [ALONE], lambda each: each.leader_id < 0)
     led = {f"{LED}-{index}" for index in range(3)}
     # The only replica of `alone` is down. The topic `thin` has no replica on the victim.
     assert tools.topics("--under-replicated-partitions").keys() >= led
@@ -137,7 +138,7 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     assert tools.topics("--under-replicated-partitions") == {}
     where = [*tools.where, "--election-type", "preferred", "--all-topic-partitions"]
     tools.run("kafka-leader-election", *where)
-    cluster.wait_for_preferred_leaders(LED)
+    wait_for_preferred_leaders(cluster, LED)
 
 
 def bring_back(cluster: RunningCluster, node: Node) -> None:
@@ -156,8 +157,8 @@ def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> N
     printed = tools.run("kafka-reassign-partitions", *where, "--execute", "--throttle", "10000000")
     assert "Successfully started partition reassignment" in printed
 
-    tools.cluster.wait_for_partitions(
-        "the move", [THIN], lambda each: list(each.replica_nodes) == target
+    wait_for_partitions(
+        tools.cluster, "the move", [THIN], lambda each: list(each.replica_nodes) == target
     )
     printed = tools.run("kafka-reassign-partitions", *where, "--verify")
     assert f"Reassignment of partition {THIN}-0 is completed." in printed

@@ -39,7 +39,7 @@ GROUP_RESOURCE = 32
 LEFT_TO_RETURN = -2
 
 
-class Story(ExitStack):
+class Scenario(ExitStack):
     """The scenario for one client, whose name is also the name of the group and the topic."""
 
     def __init__(self, broker: RunningBroker, name: str) -> None:
@@ -51,7 +51,7 @@ class Story(ExitStack):
         self.lines: list[str] = []
         self.started: list[Member] = []
 
-    def tell(self) -> None:
+    def run_scenario(self) -> None:
         static, dies = self.start("static", instance="static"), self.start("dies")
         self.settle([static, dies])
 
@@ -126,7 +126,7 @@ class Story(ExitStack):
         members[0].wait_until(lambda: set(self.read()) == set(self.lines))
         assert len(self.read()) == len(self.lines)
         for member in members:
-            assert member.commit(), member.story()
+            assert member.commit(), member.diagnostics()
 
     def read(self) -> list[str]:
         return [record.value for member in self.started for record in member.read]
@@ -146,18 +146,18 @@ class Story(ExitStack):
 
 
 @pytest.fixture(scope="module")
-def stories(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
+def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
     """Run all scenarios concurrently on one broker, because they mostly wait."""
 
-    def tell(name: str) -> None:
-        with Story(broker, name) as story:
-            story.tell()
+    def run_scenario(name: str) -> None:
+        with Scenario(broker, name) as scenario:
+            scenario.run_scenario()
 
     directory = tmp_path_factory.mktemp("broker")
     with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
-        yield {name: executor.submit(tell, name) for name in CLIENTS}
+        yield {name: executor.submit(run_scenario, name) for name in CLIENTS}
 
 
 @pytest.mark.parametrize("name", CLIENTS)
-def test_members_join_return_leave_and_die(name: str, stories: dict[str, Future[None]]) -> None:
-    stories[name].result()
+def test_members_join_return_leave_and_die(name: str, scenarios: dict[str, Future[None]]) -> None:
+    scenarios[name].result()

@@ -103,7 +103,7 @@ class Pipeline(ExitStack):
                 service.assert_alive()
             return False
 
-        wait_until(step, what=self.story, timeout_s=180, interval_s=0)
+        wait_until(step, what=self.diagnostics, timeout_s=180, interval_s=0)
 
     def run_for(self, duration_s: float, lines_per_s: int = LINES_PER_S) -> None:
         end = time.monotonic() + duration_s
@@ -132,17 +132,17 @@ class Pipeline(ExitStack):
         counts |= {name: counts[name] // 2 for name in COUNTERS}
         return counts | {QUEUE: len(queue_workers.finished(self.workers))}
 
-    def story(self) -> str:
+    def diagnostics(self) -> str:
         progress = f"{self.processed()} of {self.lines_count} lines"
-        return "\n".join([progress, *(each.story() for each in self.services)])
+        return "\n".join([progress, *(each.diagnostics() for each in self.services)])
 
     def assert_exact(self) -> None:
         for name in COPIERS:
             assert self.output[name] == [[line.upper() for line in each] for each in self.input]
         for name in COUNTERS:
             word_count.assert_counted(chain(*self.input), chain(*self.output[name]))
-        queue_workers.assert_worked_off(self.workers, chain(*self.input))
-        assert all(worker.answered for worker in self.workers), self.story()
+        queue_workers.assert_no_job_lost_or_repeated(self.workers, chain(*self.input))
+        assert all(worker.answered for worker in self.workers), self.diagnostics()
         assert queue_workers.backlog(self.cluster.bootstrap, QUEUE) == 0
 
 
@@ -177,5 +177,5 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
             f"{name} had caught up after {median(taken_s):.1f} s in the median, "
             f"{max(taken_s):.1f} s at most"
         )
-    report += [pipeline.services[1].story(), queue_workers.summary(pipeline.workers)]
+    report += [pipeline.services[1].diagnostics(), queue_workers.summary(pipeline.workers)]
     sys.stdout.write("\n".join(report) + "\n")

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
 from harness.cluster import RunningCluster
@@ -32,7 +32,7 @@ LONG_ROUNDS = 5
 _TOGETHER_S = 4 * TIMEOUT_S
 
 
-class Story:
+class Scenario:
     """A cluster with one group per client, and the lines that were produced so far."""
 
     def __init__(self, cluster: RunningCluster, libraries: tuple[Library, ...], each: int) -> None:
@@ -81,10 +81,10 @@ class Story:
         for member in self.groups[group]:
             member.commit()
         coordinator = self.cluster.coordinator(group)
-        if not coordinator.answers:
+        if not coordinator.is_running:
             return False
         with coordinator.peer(TIMEOUT_S) as peer:
-            committed = members_truth.committed(peer, group, TOPIC, PARTITIONS)
+            committed = group_queries.committed(peer, group, TOPIC, PARTITIONS)
         return sum(committed.values()) == len(self.lines)
 
     def every_node_dies_once(self) -> None:
@@ -109,24 +109,24 @@ def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
         running.assert_alive()
 
 
-def tell(cluster: RunningCluster, rounds: int, each: int) -> None:
-    story = Story(cluster, (*LIBRARIES, OUR_SDK), each)
+def run_scenario(cluster: RunningCluster, rounds: int, each: int) -> None:
+    scenario = Scenario(cluster, (*LIBRARIES, OUR_SDK), each)
     try:
-        story.settle()
-        story.write_and_read()
+        scenario.settle()
+        scenario.write_and_read()
         for _ in range(rounds):
-            story.every_node_dies_once()
-        story.settle()
+            scenario.every_node_dies_once()
+        scenario.settle()
     finally:
-        story.close()
+        scenario.close()
 
 
 def test_groups_of_every_client_survive_the_kill_of_each_node(
     cluster: RunningCluster,
 ) -> None:
-    tell(cluster, rounds=1, each=1)
+    run_scenario(cluster, rounds=1, each=1)
 
 
 @pytest.mark.mixed
 def test_groups_of_two_members_survive_five_rounds_of_kills(cluster: RunningCluster) -> None:
-    tell(cluster, rounds=LONG_ROUNDS, each=2)
+    run_scenario(cluster, rounds=LONG_ROUNDS, each=2)

@@ -17,7 +17,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.broker import RunningBroker, Software, target
 from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
@@ -37,7 +37,7 @@ LONG_SESSION_MS = 45_000
 WITHIN_LONG_SESSION_S = 30.0
 
 
-class Story:
+class Scenario:
     """The scenario for one client, with its broker, its produced lines and all its members."""
 
     def __init__(self, library: Library, directory: Path, tool: GroupTool) -> None:
@@ -56,7 +56,7 @@ class Story:
             member.kill()
         self.broker.kill()
 
-    def tell(self) -> None:
+    def run_scenario(self) -> None:
         with self.broker.connect() as wire:
             wire.create_topic(TOPIC, PARTITIONS)
         last = self.dynamic_members_join_leave_and_die()
@@ -68,7 +68,7 @@ class Story:
             wait_for_balanced_assignment(members, PARTITIONS)
             self.read_and_commit(members)
         self.the_broker_is_killed_and_restarted(members)
-        self.nothing_of_a_living_group_is_changed()
+        self.active_group_rejects_admin_changes()
         self.everybody_stops(members)
         self.the_tool_resets_and_deletes()
 
@@ -82,7 +82,7 @@ class Story:
         ]
         wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
 
         leaves.leave()
         wait_for_balanced_assignment([stays, dies], PARTITIONS, WITHIN_LONG_SESSION_S)
@@ -90,9 +90,9 @@ class Story:
 
         dies.kill()
         waited_s = wait_for_balanced_assignment([stays], PARTITIONS)
-        assert waited_s > 1, "a member was given up while its session lasted"
+        assert waited_s > 1, "a member was removed before its session expired"
         self.read_and_commit([stays])
-        self.the_tool_shows([stays])
+        self.assert_tool_shows_members([stays])
         return stays
 
     def static_members_are_restarted_one_by_one(self) -> list[Member]:
@@ -100,7 +100,7 @@ class Story:
         members = [self.start(name, instance=name) for name in ("one", "two", "three")]
         wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
         before = self.generation()
         for position, restarts in enumerate(members):
             others = [member for member in members if member is not restarts]
@@ -139,9 +139,9 @@ class Story:
             assert times == 1 or value in self.lines[-LINES:], f"{value} was read {times} times"
         wait_for_balanced_assignment(members, PARTITIONS)
         assert self.member_ids() == ids or not self.client.keeps_member_id
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
 
-    def nothing_of_a_living_group_is_changed(self) -> None:
+    def active_group_rejects_admin_changes(self) -> None:
         before = self.committed()
         refused = self.ask("--delete", "--group", GROUP)
         assert "GroupNotEmptyException" in refused
@@ -161,12 +161,12 @@ class Story:
         state = self.ask("--describe", "--group", GROUP, "--state")
         assert state.split()[-2:] == ["Empty", "0"], state
         self.produce()
-        self.the_tool_shows_offsets()
+        self.assert_tool_shows_offsets()
 
     def the_tool_resets_and_deletes(self) -> None:
         self.reset_to_earliest()
         assert set(self.committed().values()) == {0}
-        self.the_tool_shows_offsets()
+        self.assert_tool_shows_offsets()
         reader = self.start("reader")
         reader.wait_until(lambda: len(reader.read) >= len(self.lines))
         assert sorted(record.value for record in reader.read) == sorted(self.lines)
@@ -206,7 +206,7 @@ class Story:
         assert Counter(self.read()) == Counter(self.lines)
         for member in members:
             self.assert_in_order(member)
-            assert member.commit(), member.story()
+            assert member.commit(), member.diagnostics()
         ends = self.ends()
         members[0].wait_until(lambda: self.committed() == ends)
 
@@ -225,20 +225,20 @@ class Story:
 
     # -- queries to the broker and the tool
 
-    def describe(self) -> members_truth.Group:
+    def describe(self) -> group_queries.Group:
         with self.broker.connect() as wire:
-            return members_truth.describe(wire, GROUP)
+            return group_queries.describe(wire, GROUP)
 
     def member_ids(self) -> set[str]:
         return {member.member_id for member in self.describe().members}
 
     def generation(self) -> int:
         with self.broker.connect() as wire:
-            return members_truth.generation(wire, GROUP)
+            return group_queries.generation(wire, GROUP)
 
     def committed(self) -> dict[int, int]:
         with self.broker.connect() as wire:
-            return members_truth.committed(wire, GROUP, TOPIC, PARTITIONS)
+            return group_queries.committed(wire, GROUP, TOPIC, PARTITIONS)
 
     def ends(self) -> dict[int, int]:
         with self.broker.connect() as wire:
@@ -251,31 +251,31 @@ class Story:
         arguments = ["--group", GROUP, "--topic", TOPIC, "--to-earliest", "--execute"]
         return self.ask("--reset-offsets", *arguments)
 
-    def the_tool_shows(self, members: list[Member]) -> None:
+    def assert_tool_shows_members(self, members: list[Member]) -> None:
         """Check the members, their partitions and the group's state as the tool shows them."""
         group = self.describe()
         ids = {member.client_id: member.member_id for member in group.members}
         expected = {member.client_id: member.owned or frozenset() for member in members}
         assert ids.keys() == expected.keys()
 
-        for row in self.the_tool_shows_offsets():
+        for row in self.assert_tool_shows_offsets():
             assert row["CONSUMER-ID"] == ids[row["CLIENT-ID"]]
             assert row["HOST"] == "/127.0.0.1"
             assert int(row["PARTITION"]) in expected[row["CLIENT-ID"]]
 
-        found = members_truth.rows(self.ask("--describe", "--group", GROUP, "--members"))
+        found = group_queries.rows(self.ask("--describe", "--group", GROUP, "--members"))
         shown = {row["CLIENT-ID"]: (row["CONSUMER-ID"], row["#PARTITIONS"]) for row in found}
         assert shown == {name: (ids[name], str(len(has))) for name, has in expected.items()}
         instances = {row.get("GROUP-INSTANCE-ID") for row in found}
         assert instances == {member.instance for member in members}
 
-        (state,) = members_truth.rows(self.ask("--describe", "--group", GROUP, "--state"))
+        (state,) = group_queries.rows(self.ask("--describe", "--group", GROUP, "--state"))
         assert state["COORDINATOR"] == self.broker.bootstrap
         assert state["ASSIGNMENT-STRATEGY"] == self.client.assignor
         assert (state["STATE"], state["#MEMBERS"]) == ("Stable", str(len(members)))
 
-    def the_tool_shows_offsets(self) -> list[dict[str, str]]:
-        found = members_truth.rows(self.ask("--describe", "--group", GROUP))
+    def assert_tool_shows_offsets(self) -> list[dict[str, str]]:
+        found = group_queries.rows(self.ask("--describe", "--group", GROUP))
         committed, ends = self.committed(), self.ends()
         shown = {
             int(row["PARTITION"]): (row["CURRENT-OFFSET"], row["LOG-END-OFFSET"], row["LAG"])
@@ -289,7 +289,7 @@ class Story:
 
 
 @pytest.fixture(scope="module")
-def stories(
+def scenarios(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[Library, Future[None]]]:
     """Start the scenarios of all selected clients, and yield their futures."""
@@ -301,17 +301,17 @@ def stories(
 
     root = tmp_path_factory.mktemp("stories")  # The factory is not thread-safe.
 
-    def tell(library: Library) -> None:
+    def run_scenario(library: Library) -> None:
         directory = root / library.name
-        with closing(Story(library, directory, tool)) as story, story.broker:
-            story.tell()
-            story.broker.assert_alive()
+        with closing(Scenario(library, directory, tool)) as scenario, scenario.broker:
+            scenario.run_scenario()
+            scenario.broker.assert_alive()
 
     at_once = 4 if target() is Software.MINIKAFKA else 2
     with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
-        yield {library: executor.submit(tell, library) for library in wanted}
+        yield {library: executor.submit(run_scenario, library) for library in wanted}
 
 
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
-def test_group_life_cycle(library: Library, stories: dict[Library, Future[None]]) -> None:
-    stories[library].result()
+def test_group_life_cycle(library: Library, scenarios: dict[Library, Future[None]]) -> None:
+    scenarios[library].result()

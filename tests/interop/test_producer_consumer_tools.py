@@ -146,9 +146,9 @@ def test_the_console_reads_what_groups_have_committed(
         *("--offset", "earliest", "--max-messages", str(count), "--timeout-ms", "30000"),
         *("--formatter", "org.apache.kafka.tools.consumer.OffsetsMessageFormatter"),
     )
-    decoder, found, place = json.JSONDecoder(), list[dict[str, Any]](), said.index("{")
-    while place < len(said.rstrip()):
-        commit, place = decoder.raw_decode(said, place)
+    decoder, found, position = json.JSONDecoder(), list[dict[str, Any]](), said.index("{")
+    while position < len(said.rstrip()):
+        commit, position = decoder.raw_decode(said, position)
         found.append(commit)
     noted = [each for each in found if each["key"]["data"]["group"] == "noters"]
     assert noted[-1]["key"]["data"] == {"group": "noters", "topic": "noted", "partition": 0}

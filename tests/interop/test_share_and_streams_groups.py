@@ -33,7 +33,7 @@ def put(broker: RunningBroker, topic: str, numbers: range, partition: int = 0) -
     return jobs
 
 
-def told(broker: RunningBroker, name: str, *arguments: str) -> list[list[str]]:
+def tool_output(broker: RunningBroker, name: str, *arguments: str) -> list[list[str]]:
     """Run a tool, and return the words of each line of its output."""
     printed = tool(name, "--bootstrap-server", broker.bootstrap, *arguments)
     return [line.split() for line in printed.splitlines() if line.strip()]
@@ -48,7 +48,7 @@ def test_a_worker_accepts_releases_and_rejects(broker: RunningBroker, library: s
     with QueueWorker(library, broker.bootstrap, name, name) as worker:
         worker.wait_until(lambda: len(worker.answered) == len(jobs))
         worker.finish()
-    queue_workers.assert_undisturbed([worker], jobs)
+    queue_workers.assert_exact_deliveries([worker], jobs)
     assert queue_workers.backlog(broker.bootstrap, name) == 0
     group = ask_admin(broker.bootstrap, lambda admin: admin.describe_share_group(name))
     assert group.state == "Empty"
@@ -71,14 +71,14 @@ def test_workers_of_every_client_share_one_partition(broker: RunningBroker) -> N
 
         workers[0].wait_until(all_have_worked)
         workers[0].wait_until(lambda: sum(len(each.answered) for each in workers) >= len(jobs))
-        queue_workers.assert_undisturbed(workers, jobs)
+        queue_workers.assert_exact_deliveries(workers, jobs)
 
         describe = ("kafka-share-groups", "--describe", "--group", name)
-        _, *members = told(broker, *describe, "--members")
+        _, *members = tool_output(broker, *describe, "--members")
         assert sorted(row[3] for row in members) == sorted(LIBRARIES)
         assert {row[-1] for row in members} == {f"{name}:0"}
-        assert told(broker, *describe, "--state")[-1][-2:] == ["Stable", "4"]
-        assert [name, "Share", "share"] in told(broker, "kafka-groups", "--list", "--share")
+        assert tool_output(broker, *describe, "--state")[-1][-2:] == ["Stable", "4"]
+        assert [name, "Share", "share"] in tool_output(broker, "kafka-groups", "--list", "--share")
 
 
 def test_the_tools_read_move_and_delete_a_queue(broker: RunningBroker) -> None:
@@ -87,12 +87,12 @@ def test_the_tools_read_move_and_delete_a_queue(broker: RunningBroker) -> None:
     jobs = put(broker, name, range(6))
 
     def groups(*arguments: str) -> list[list[str]]:
-        return told(broker, "kafka-share-groups", "--group", name, *arguments)
+        return tool_output(broker, "kafka-share-groups", "--group", name, *arguments)
 
     def consume(*arguments: str) -> list[list[str]]:
         arguments += ("--group", name, "--topic", name, "--max-messages", "6")
         arguments += ("--formatter-property", "print.delivery=true")
-        return told(broker, "kafka-console-share-consumer", *arguments)
+        return tool_output(broker, "kafka-console-share-consumer", *arguments)
 
     reset = ("--reset-offsets", "--topic", name, "--execute")
     assert groups(*reset, "--to-earliest")[-1] == [name, name, "0", "0"]
@@ -102,11 +102,11 @@ def test_the_tools_read_move_and_delete_a_queue(broker: RunningBroker) -> None:
     groups(*reset, "--to-datetime", "2020-01-01T00:00:00.000")
     assert groups("--describe")[-1][-2:] == ["0", "6"]
     assert groups(*reset, "--to-latest")[-1] == [name, name, "0", "6"]
-    assert [name] in told(broker, "kafka-share-groups", "--list")
+    assert [name] in tool_output(broker, "kafka-share-groups", "--list")
     assert groups("--delete-offsets", "--topic", name)[-1] == [name, "Successful"]
     assert queue_workers.backlog(broker.bootstrap, name) is None
     groups("--delete")
-    assert [name] not in told(broker, "kafka-share-groups", "--list")
+    assert [name] not in tool_output(broker, "kafka-share-groups", "--list")
 
 
 def test_an_application_counts_in_a_streams_group(broker: RunningBroker, tmp_path: Path) -> None:
@@ -115,7 +115,7 @@ def test_an_application_counts_in_a_streams_group(broker: RunningBroker, tmp_pat
     create(broker, f"{name}-output")
 
     def groups(*arguments: str) -> list[list[str]]:
-        return told(broker, "kafka-streams-groups", "--group", name, *arguments)
+        return tool_output(broker, "kafka-streams-groups", "--group", name, *arguments)
 
     with WordCount(broker.bootstrap, name, tmp_path) as application:
         application.count(["to be or", "not to be"], partition=0)
@@ -123,7 +123,9 @@ def test_an_application_counts_in_a_streams_group(broker: RunningBroker, tmp_pat
         application.count(["to do"], partition=1)
         assert groups("--describe", "--state")[-1][-2:] == ["Stable", "2"]
         assert sum("ACTIVE:" in row for row in groups("--describe", "--members")) == 2
-        assert [name, "Streams", "streams"] in told(broker, "kafka-groups", "--list", "--streams")
+        assert [name, "Streams", "streams"] in tool_output(
+            broker, "kafka-groups", "--list", "--streams"
+        )
         application.wait_until(lambda: [name, name, "1", "0"] in groups("--describe"))
         application.finish()
 
@@ -132,9 +134,9 @@ def test_an_application_counts_in_a_streams_group(broker: RunningBroker, tmp_pat
     assert contents.committed(broker.bootstrap, name, name)[0] == 0
     groups("--delete-offsets", "--input-topic", name)
     assert contents.committed(broker.bootstrap, name, name)[0] < 0
-    assert [name] in told(broker, "kafka-streams-groups", "--list")
+    assert [name] in tool_output(broker, "kafka-streams-groups", "--list")
     internal = {f"{name}-counts-changelog", f"{name}-counts-repartition"}
-    assert internal <= {topic for (topic,) in told(broker, "kafka-topics", "--list")}
+    assert internal <= {topic for (topic,) in tool_output(broker, "kafka-topics", "--list")}
     groups("--delete", "--delete-all-internal-topics")
-    assert [name] not in told(broker, "kafka-streams-groups", "--list")
-    assert not internal & {topic for (topic,) in told(broker, "kafka-topics", "--list")}
+    assert [name] not in tool_output(broker, "kafka-streams-groups", "--list")
+    assert not internal & {topic for (topic,) in tool_output(broker, "kafka-topics", "--list")}

@@ -237,7 +237,9 @@ def test_every_member_processed_some_but_not_all_lines(
     assert all(0 < count < len(lines) for count in done.values()), done
 
 
-@pytest.mark.parametrize(("shift", "fault"), [(0, None), (-100, "begun"), (100, "by nobody")])
+@pytest.mark.parametrize(
+    ("shift", "fault"), [(0, None), (-100, "spans start"), (100, "not committed by any member")]
+)
 def test_lost_or_spurious_commit_is_detected(
     broker: RunningBroker, shift: int, fault: str | None
 ) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.cluster import RunningCluster
 from harness.members import LIBRARIES, Library, Member
 from harness.transactional_producers import PROGRAMS, TransactionalProducer
@@ -61,4 +61,4 @@ def test_commit_abort_and_fencing(cluster: RunningCluster, library: Library) -> 
         assert_reads(reader, "first", "second", "third")
 
     with cluster.coordinator(group).peer(60) as peer:
-        assert members_truth.committed(peer, group, name, 1) == {0: 3 if sends_offsets else -1}
+        assert group_queries.committed(peer, group, name, 1) == {0: 3 if sends_offsets else -1}

@@ -121,14 +121,14 @@ def passes(version: Version, python: Path, everything: bool) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--all", action="store_true", help="all of the SDK's tests on each Python")
+    parser.add_argument("--all", action="store_true", help="run all SDK tests on every Python")
     parser.add_argument(
-        "pythons", nargs="*", type=Path, help="interpreters; by default those found"
+        "pythons", nargs="*", type=Path, help="the interpreters to use (default: those found)"
     )
     asked, began = parser.parse_args(), time.monotonic()
     found = find_pythons(asked.pythons or list(candidates()))
     if not found or len(found) < len(asked.pythons):
-        parser.error("each PYTHON must be another released version of CPython, 3.11 or newer")
+        parser.error("each PYTHON must be a different final release of CPython, 3.11 or newer")
     if not (asked.all or asked.pythons):
         found = {version: found[version] for version in (min(found), max(found))}
     with ThreadPoolExecutor(1 if asked.all else 2) as pool:

@@ -56,10 +56,10 @@ def attempt(cls: type[Message], version: int, data: bytes) -> None:
 def mutations(data: bytes, source: random.Random) -> Iterator[bytes]:
     for _ in range(12):
         yield data[: source.randrange(len(data) + 1)]
-        place = source.randrange(len(data) + 1)
+        position = source.randrange(len(data) + 1)
         hostile = source.choice(HOSTILE)
-        yield data[:place] + hostile + data[place:]
-        yield data[:place] + hostile + data[place + len(hostile) :]
+        yield data[:position] + hostile + data[position:]
+        yield data[:position] + hostile + data[position + len(hostile) :]
         flipped = bytearray(data or b"\0")
         for _ in range(source.choice((1, 1, 2, 8))):
             flipped[source.randrange(len(flipped))] = source.choice((0, 1, 0x7F, 0x80, 0xFF))

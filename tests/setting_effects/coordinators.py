@@ -234,7 +234,7 @@ async def transactions_time_out_and_expire(cluster):
     },
     nodes=2,
 )
-async def a_batch_waits_for_the_transaction_before(cluster):
+async def batch_waits_for_the_previous_transaction(cluster):
     broker = await cluster.coordinator(TRANSACTION)
     await cluster.create_topic(replicas=(broker, OTHER[broker]))
     producer = await init_producer(cluster, 60_000)

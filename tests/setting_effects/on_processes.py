@@ -57,13 +57,13 @@ CLUSTERS = {
         replicas.leaders_are_balanced,
     ],
     "lag": [
-        coordinators.a_batch_waits_for_the_transaction_before,
+        coordinators.batch_waits_for_the_previous_transaction,
         replicas.a_follower_that_lags_leaves_the_isr,
-        replicas.a_broker_stops_without_asking,
+        replicas.uncontrolled_shutdown,
     ],
     "sessions": [
-        replicas.followers_wait_for_enough,
-        replicas.a_silent_broker_is_fenced,
+        replicas.followers_wait_for_min_bytes,
+        replicas.unresponsive_broker_is_fenced,
         replicas.leaders_stay,
         replicas.a_broker_without_a_controller_gives_up,
     ],

@@ -128,4 +128,4 @@ class Trial:
 
     def _raise_failures(self):
         if self._failures:
-            raise ExceptionGroup("settings without their effect", self._failures)
+            raise ExceptionGroup("some settings did not take effect", self._failures)

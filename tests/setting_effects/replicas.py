@@ -22,7 +22,7 @@ async def a_follower_that_lags_leaves_the_isr(cluster):
 
 
 @probe({"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 100}, nodes=2)
-async def a_silent_broker_is_fenced(cluster):
+async def unresponsive_broker_is_fenced(cluster):
     async def is_fenced():
         return len(await cluster.listed_brokers()) == 1
 
@@ -32,7 +32,7 @@ async def a_silent_broker_is_fenced(cluster):
 
 
 @probe({"replica.fetch.min.bytes": 5000, "replica.fetch.wait.max.ms": 4000}, nodes=2)
-async def followers_wait_for_enough(cluster):
+async def followers_wait_for_min_bytes(cluster):
     await cluster.create_topic(replicas=(1, 2))
     await asyncio.sleep(5)
     await cluster.produce(acks=-1)
@@ -85,7 +85,7 @@ async def leaders_stay(cluster):
 
 
 @probe({"controlled.shutdown.enable": "false"}, nodes=2)
-async def a_broker_stops_without_asking(cluster):
+async def uncontrolled_shutdown(cluster):
     with cluster.paused(1), cluster.takes(0, 1 + 5 * cluster.slack_s):
         await cluster.stop(2)
 

@@ -96,8 +96,8 @@ async def share_state_log(cluster):
     assert [each.key[1] for each in own[:6]] == [SNAPSHOT, UPDATE, UPDATE] * 2
 
     async def is_pruned():
-        place = TopicPartition(TOPIC, 0)
-        starts = await cluster.admin.list_offsets({place: -2})
-        return starts[place].offset > own[5].offset
+        topic_partition = TopicPartition(TOPIC, 0)
+        starts = await cluster.admin.list_offsets({topic_partition: -2})
+        return starts[topic_partition].offset > own[5].offset
 
     await cluster.until(is_pruned, 12)

@@ -50,17 +50,17 @@ NOT_IN_KAFKA = {
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
 """The settings that only minikafka has, and the file that tests each."""
-OF_QUOTAS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
+QUOTA_SETTINGS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
 """These settings are tested in `simulation/test_client_quotas.py`."""
-OF_LOGINS = {
+SASL_SETTINGS = {
     *SaslSettings.declarations,
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
 }
 """These settings need SASL listeners, and are tested in `simulation/sasl` and `unit/security`."""
-OF_RIGHTS = set(AuthorizerSettings.declarations)
+ACL_SETTINGS = set(AuthorizerSettings.declarations)
 """These settings need several principals, and are tested in `simulation/rights`."""
-OF_TLS = {*SslSettings.declarations, "security.inter.broker.protocol"}
+TLS_SETTINGS = {*SslSettings.declarations, "security.inter.broker.protocol"}
 """The simulation has no TLS, so these settings are tested in `unit/security/tls`."""
 
 
@@ -88,7 +88,7 @@ def test_tuning_settings_reach_their_components():
 def test_every_setting_has_a_test():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
-        tuning.HELD_AT, NOT_IN_KAFKA, OF_QUOTAS, OF_LOGINS, OF_RIGHTS, OF_TLS
+        tuning.HELD_AT, NOT_IN_KAFKA, QUOTA_SETTINGS, SASL_SETTINGS, ACL_SETTINGS, TLS_SETTINGS
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")
@@ -96,7 +96,7 @@ def test_every_setting_has_a_test():
     tests = Path(__file__).parents[1]
     files = [*tests.glob("simulation/sasl/*.py"), *tests.glob("unit/security/*.py")]
     of_logins = "".join(file.read_text() for file in files)
-    assert [key for key in OF_LOGINS if key not in of_logins] == []
+    assert [key for key in SASL_SETTINGS if key not in of_logins] == []
 
 
 def test_every_probe_runs_on_processes():

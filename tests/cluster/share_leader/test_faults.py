@@ -221,10 +221,10 @@ async def test_a_worker_over_its_quota_waits_and_loses_no_delivery(queue, world)
     await queue.put(*[500] * 8)  # 5 kB each
     await world.admin.alter_client_quotas({"client-id": "worker"}, {"consumer_byte_rate": 2000})
     await asyncio.sleep(1)
-    worker, began, said = await queue.worker(), now(), []
+    worker, began, acks = await queue.worker(), now(), []
     for first in range(0, 4000, 500):
-        assert await worker.fetch(*said) == [(first, first + 499, 1)]
-        said = [(first, first + 499, ACCEPT)]
+        assert await worker.fetch(*acks) == [(first, first + 499, 1)]
+        acks = [(first, first + 499, ACCEPT)]
     assert now() - began > 8
 
 
@@ -258,7 +258,7 @@ async def test_state_is_complete_after_the_log_is_pruned(queue, world):
     assert await (await queue.worker()).take() == [(n, n, 1) for n in range(0, 20, 2)]
 
 
-async def apart(queue, world):
+async def create_queue_away_from_coordinator(queue, world):
     """Create a queue of ten records with no replica on its share coordinator's node.
 
     Return the partition's leader, the coordinator and the third node.
@@ -274,7 +274,7 @@ async def apart(queue, world):
 
 @queue_scenario(simulated="3", settings=REPLICATED)
 async def test_old_leader_redirects_to_the_new_leader_which_resumes_delivery(queue, world):
-    await apart(queue, world)
+    await create_queue_away_from_coordinator(queue, world)
     worker = await queue.worker()
     await worker.take()
     assert (
@@ -297,7 +297,7 @@ async def test_old_leader_redirects_to_the_new_leader_which_resumes_delivery(que
 
 @queue_scenario(simulated="3", settings=REPLICATED)
 async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
-    _, coordinator, _ = await apart(queue, world)
+    _, coordinator, _ = await create_queue_away_from_coordinator(queue, world)
     worker = await queue.worker()
     await worker.take()
     coordinator.crash(power=False)
@@ -308,7 +308,7 @@ async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
 
 @queue_scenario(simulated="3")
 async def test_no_new_records_are_delivered_while_the_coordinator_is_down(queue, world):
-    _, coordinator, _ = await apart(queue, world)
+    _, coordinator, _ = await create_queue_away_from_coordinator(queue, world)
     worker, other = await queue.worker(), await queue.worker()
     await queue.configure(record_lock_duration_ms=60_000)
     await worker.take()
@@ -331,10 +331,10 @@ async def test_extreme_numbers_in_requests_are_handled(queue, world):
     await worker.take(max_records=1)
     for _ in range(300):
         offsets = sorted(random.choices((-(2**63), -1, 2**63 - 1, *range(0, 210, 7)), k=2))
-        said = [(*offsets, random.choices((-128, 0, 1, 2, 3, 4), k=random.choice((0, 1, 1, 8))))]
+        acks = [(*offsets, random.choices((-128, 0, 1, 2, 3, 4), k=random.choice((0, 1, 1, 8))))]
         fields = ("max_records", "batch_size", "min_bytes", "max_bytes")
         await worker.fetch(
-            *said[: random.randrange(2)],
+            *acks[: random.randrange(2)],
             max_wait_ms=random.choice(numbers[:-1]),
             share_acquire_mode=random.randrange(2),
             **{name: random.choice(numbers) for name in fields},

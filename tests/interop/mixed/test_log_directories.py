@@ -37,7 +37,7 @@ def test_partitions_of_a_failed_directory_fail_over(kinds: list[Software], tmp_p
         lost, kept = cluster.until("all logs", lambda: logs_by_directory(directories))
         assert lost
         assert kept
-        cluster.until("a moment to strike", lambda: in_the_way_of_checkpoints(directories[0]))
+        cluster.until("the directory to be blocked", lambda: block_checkpoints(directories[0]))
 
         def led_by_the_other() -> set[int]:
             (topic,) = cluster.metadata("spread", among=[deciding]).topics
@@ -46,7 +46,7 @@ def test_partitions_of_a_failed_directory_fail_over(kinds: list[Software], tmp_p
         cluster.until("the failover", lambda: led_by_the_other() == lost)
 
 
-def in_the_way_of_checkpoints(directory: Path) -> bool:
+def block_checkpoints(directory: Path) -> bool:
     """Block the next checkpoint with a directory. Return False while one is being written."""
     try:
         (directory / "replication-offset-checkpoint.tmp").mkdir()

@@ -12,6 +12,7 @@ import confluent_kafka
 import pytest
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_preferred_leaders
 from harness.cluster_node import Node
 from long_runs.cluster_kills.loaded_cluster import Load, loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC
@@ -57,10 +58,10 @@ def test_every_node_dies_in_turn(cluster: RunningCluster) -> None:
     with loaded(cluster) as load:
         for node in cluster.nodes:
             node.kill()
-            load.goes_on()
+            load.wait_for_progress()
             node.spawn()
-            returned(cluster, load)
-        load.judge()
+            wait_for_recovery(cluster, load)
+        load.verify()
 
 
 def test_nodes_of_either_kind_lead_the_quorum(cluster: RunningCluster) -> None:
@@ -69,16 +70,16 @@ def test_nodes_of_either_kind_lead_the_quorum(cluster: RunningCluster) -> None:
         for node in cluster.nodes:
             leader = cluster.controller()
             if leader is not node:
-                kill_followed_by(cluster, leader, node)
-                load.goes_on()
+                kill_leader_in_favour_of(cluster, leader, node)
+                load.wait_for_progress()
                 assert cluster.controller() is node
                 leader.spawn()
-                returned(cluster, load)
+                wait_for_recovery(cluster, load)
             cluster.create_topic(f"created-by-{node.node_id}", 2)
-        load.judge()
+        load.verify()
 
 
-def kill_followed_by(cluster: RunningCluster, leader: Node, node: Node) -> None:
+def kill_leader_in_favour_of(cluster: RunningCluster, leader: Node, node: Node) -> None:
     """Kill the quorum leader at a moment when only `node` has the whole metadata log."""
     (behind,) = (other for other in cluster.nodes if other not in (leader, node))
     behind.pause()
@@ -97,38 +98,38 @@ def test_nodes_of_either_kind_lead_partitions(cluster: RunningCluster) -> None:
     """Every node leads its preferred partition while the other two follow."""
     with loaded(cluster) as load:
         cluster.elect_preferred(TOPIC, PARTITIONS)
-        cluster.wait_for_preferred_leaders(TOPIC)
+        wait_for_preferred_leaders(cluster, TOPIC)
         leaders = [cluster.leader(TOPIC, index).node_id for index in range(PARTITIONS)]
         assert leaders == cluster.node_ids
-        load.goes_on()
+        load.wait_for_progress()
         cluster.wait_in_sync(TOPIC)
-        load.judge()
+        load.verify()
 
 
 def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None:
     """Offsets that were committed to one software are found by the next coordinator."""
     with loaded(cluster) as load:
-        load.goes_on()
+        load.wait_for_progress()
         for node in cluster.nodes:
             group = coordinated_by(cluster, node)
             commit(cluster, group, 42)
             assert committed(cluster, group) == 42
             node.kill()
-            load.goes_on()
+            load.wait_for_progress()
             after = cluster.until(
                 "another coordinator", lambda g=group, n=node: other(cluster, g, n)
             )
             # Apache Kafka's coordinator responds from the state at its high watermark. A new leader
             # learns that only after its followers have fetched, so at first it knows no offsets.
             cluster.until(
-                f"what node {node.node_id} was told, at node {after.node_id}",
+                f"node {after.node_id} to load the commit of node {node.node_id}",
                 lambda g=group: committed(cluster, g) == 42,
             )
             commit(cluster, group, 43)
             node.spawn()
-            returned(cluster, load)
+            wait_for_recovery(cluster, load)
             assert committed(cluster, group) == 43
-        load.judge()
+        load.verify()
 
 
 @pytest.mark.parametrize("static", [True, False], ids=["static", "dynamic"])
@@ -141,18 +142,18 @@ def test_cluster_is_migrated_in_place_and_back(static: bool, tmp_path: Path) -> 
         for software in (OURS, APACHE):
             for node in cluster.nodes:
                 node.stop(TIMEOUT_S)
-                load.goes_on()
+                load.wait_for_progress()
                 node.software = software
                 node.spawn()
-                returned(cluster, load)
-        load.judge()
+                wait_for_recovery(cluster, load)
+        load.verify()
 
 
-def returned(cluster: RunningCluster, load: Load) -> None:
+def wait_for_recovery(cluster: RunningCluster, load: Load) -> None:
     cluster.wait_unfenced(TIMEOUT_S)
     topics = (TOPIC, "__consumer_offsets") if has_offsets(cluster) else (TOPIC,)
     cluster.wait_in_sync(*topics, timeout_s=TIMEOUT_S)
-    load.goes_on()
+    load.wait_for_progress()
 
 
 def has_offsets(cluster: RunningCluster) -> bool:
@@ -179,10 +180,12 @@ def other(cluster: RunningCluster, group: str, node: Node) -> Node | None:
 def commit(cluster: RunningCluster, group: str, offset: int) -> None:
     consumer = consumer_of(cluster, group)
     try:
-        place = confluent_kafka.TopicPartition(TOPIC, 0, offset)
+        topic_partition = confluent_kafka.TopicPartition(TOPIC, 0, offset)
 
         def done() -> bool:
-            answered = unless_moving(lambda: consumer.commit(offsets=[place], asynchronous=False))
+            answered = unless_moving(
+                lambda: consumer.commit(offsets=[topic_partition], asynchronous=False)
+            )
             return bool(answered and answered[0].error is None)
 
         cluster.until("a commit", done)
@@ -193,10 +196,10 @@ def commit(cluster: RunningCluster, group: str, offset: int) -> None:
 def committed(cluster: RunningCluster, group: str) -> int:
     consumer = consumer_of(cluster, group)
     try:
-        place = confluent_kafka.TopicPartition(TOPIC, 0)
+        topic_partition = confluent_kafka.TopicPartition(TOPIC, 0)
         (answered,) = cluster.until(
             f"a coordinator of {group} that answers",
-            lambda: unless_moving(lambda: consumer.committed([place], TIMEOUT_S)),
+            lambda: unless_moving(lambda: consumer.committed([topic_partition], TIMEOUT_S)),
         )
         assert answered.error is None, answered.error
         return int(answered.offset)

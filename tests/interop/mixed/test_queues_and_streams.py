@@ -77,7 +77,7 @@ def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
     cluster.until(f"node {node.node_id} to lead {topic}", leads)
 
 
-def place(cluster: RunningCluster, kinds: dict[str, str]) -> None:
+def move_leaders(cluster: RunningCluster, kinds: dict[str, str]) -> None:
     """Move each topic's leadership to a node that runs the given software."""
     for topic, kind in kinds.items():
         hand_over(cluster, topic, cluster[NODES[kind]])
@@ -100,12 +100,12 @@ def test_share_group_is_consumed_and_deleted(
     cluster: RunningCluster, name: str, leader: str, groups: str, states: str
 ) -> None:
     cluster.create_topic(name)
-    place(cluster, {name: leader, GROUPS: groups, STATES: states})
+    move_leaders(cluster, {name: leader, GROUPS: groups, STATES: states})
     queue_workers.begin_at_earliest(cluster.bootstrap, name)
     with QueueWorker("confluent-kafka", cluster.bootstrap, name, name) as worker:
         jobs = work(cluster, worker, name, range(30))
         worker.finish()
-    queue_workers.assert_undisturbed([worker], jobs)
+    queue_workers.assert_exact_deliveries([worker], jobs)
     assert queue_workers.backlog(cluster.bootstrap, name) == 0
     ask_admin(cluster.bootstrap, lambda admin: admin.delete_share_group_offsets(name, [name]))
     assert queue_workers.backlog(cluster.bootstrap, name) is None
@@ -134,7 +134,7 @@ def test_other_software_resumes_with_the_same_ranges_and_delivery_counts(
         async with Queue(cluster.bootstrap, name) as queue:
             await queue.create(NewTopic(name, 1, 3), delivery_count_limit=10)
             cluster.wait_in_sync(name)
-            await asyncio.to_thread(place, cluster, {name: leader, STATES: states})
+            await asyncio.to_thread(move_leaders, cluster, {name: leader, STATES: states})
             await queue.put(10, 10)
             worker = await queue.worker()
             assert await take(worker, 20) == dict.fromkeys(range(20), 1)
@@ -146,14 +146,16 @@ def test_other_software_resumes_with_the_same_ranges_and_delivery_counts(
             # No record stays acquired, or its count would depend on when its lock expires.
             assert not await worker.acknowledge((18, 19, RELEASE))
 
-            await asyncio.to_thread(place, cluster, {STATES: OTHER[states], name: OTHER[leader]})
+            await asyncio.to_thread(
+                move_leaders, cluster, {STATES: OTHER[states], name: OTHER[leader]}
+            )
             assert await queue.finished() == 15
             worker = await queue.worker()
             assert await take(worker, 5) == {2: 3, 3: 3, 13: 3, 18: 2, 19: 2}
             for said in ((2, 2, ACCEPT), (3, 3, RELEASE), (13, 13, REJECT), (18, 19, RELEASE)):
                 assert not await worker.acknowledge(said)
 
-            await asyncio.to_thread(place, cluster, {STATES: states, name: leader})
+            await asyncio.to_thread(move_leaders, cluster, {STATES: states, name: leader})
             assert await queue.finished() == 17
             assert await take(await queue.worker(), 3) == {3: 4, 18: 3, 19: 3}
 
@@ -176,7 +178,7 @@ def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -
         return group._replace(group_epoch=0, assignment_epoch=0, members=members)
 
     before = cluster.until("one epoch", lambda: in_epoch(describe().group_epoch))
-    place(cluster, {GROUPS: kind})
+    move_leaders(cluster, {GROUPS: kind})
     after = cluster.until("the next epoch", lambda: in_epoch(before.group_epoch + 1))
     assert without_epochs(after) == without_epochs(before)
 
@@ -188,10 +190,10 @@ def delete_across(cluster: RunningCluster, name: str, kind: str) -> None:
         listed = ask_admin(cluster.bootstrap, lambda admin: admin.list_groups())
         return [each.state for each in listed if each.group_id == name]
 
-    place(cluster, {GROUPS: kind})
+    move_leaders(cluster, {GROUPS: kind})
     cluster.until("an empty group", lambda: states() == ["Empty"])
     ask_admin(cluster.bootstrap, lambda admin: admin.delete_group(name))
-    place(cluster, {GROUPS: OTHER[kind]})
+    move_leaders(cluster, {GROUPS: OTHER[kind]})
     cluster.until("no group", lambda: states() == [])
 
 
@@ -203,7 +205,7 @@ def test_other_software_takes_over_a_share_group(
         return ask_admin(cluster.bootstrap, lambda admin: admin.describe_share_group(name))
 
     cluster.create_topic(name)
-    place(cluster, {GROUPS: first})
+    move_leaders(cluster, {GROUPS: first})
     queue_workers.begin_at_earliest(cluster.bootstrap, name)
     with QueueWorker("java", cluster.bootstrap, name, name) as worker:
         jobs = work(cluster, worker, name, range(20))
@@ -212,7 +214,7 @@ def test_other_software_takes_over_a_share_group(
         assert queue_workers.backlog(cluster.bootstrap, name) == 0
         jobs += work(cluster, worker, name, range(20, 40))
         worker.finish()
-    queue_workers.assert_undisturbed([worker], jobs)
+    queue_workers.assert_exact_deliveries([worker], jobs)
     delete_across(cluster, name, first)
 
 
@@ -226,7 +228,7 @@ def test_other_software_takes_over_a_streams_group(
 
     cluster.create_topic(name, 2)
     cluster.create_topic(f"{name}-output")
-    place(cluster, {GROUPS: first})
+    move_leaders(cluster, {GROUPS: first})
     with WordCount(cluster.bootstrap, name, tmp_path) as application:
         application.count(["to be or", "not to be"], partition=0)
         application.wait_for_even_shares()

@@ -13,6 +13,7 @@ import pytest
 from harness import contents
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_preferred_leaders
 from harness.cluster_node import Node
 from harness.peer import Topic, batch_of
 from harness.transactional_producers import TransactionalProducer
@@ -49,7 +50,7 @@ def topic(cluster: RunningCluster) -> str:
     for name in INTERNAL:
         cluster.wait_in_sync(name)
         cluster.elect_preferred(name, len(REPLICAS))
-        cluster.wait_for_preferred_leaders(name)
+        wait_for_preferred_leaders(cluster, name)
     name = uuid4().hex
     cluster.create_topic(name, assignment=REPLICAS)
     return name

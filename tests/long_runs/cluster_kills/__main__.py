@@ -33,12 +33,16 @@ def say(text: str) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m long_runs.cluster_kills", description=__doc__)
     parser.add_argument("--faults", choices=FAULTS, default="kills")
-    parser.add_argument("--cycles", type=int, help="how many faults; by default each once")
-    parser.add_argument("--records", type=int, default=0, help="at least so many are written")
-    parser.add_argument("--rate", type=int, default=2000, help="records a second by each writer")
+    parser.add_argument(
+        "--cycles", type=int, help="the number of faults to inject (default: each once)"
+    )
+    parser.add_argument(
+        "--records", type=int, default=0, help="the minimum number of records to write"
+    )
+    parser.add_argument("--rate", type=int, default=2000, help="records per second for each writer")
     parser.add_argument("--software", choices=[each.value for each in Software])
-    parser.add_argument("--dynamic", action="store_true", help="voters live in the log")
-    parser.add_argument("--keep", type=Path, help="keep data and logs of the nodes here")
+    parser.add_argument("--dynamic", action="store_true", help="use a dynamic quorum (KIP-853)")
+    parser.add_argument("--keep", type=Path, help="keep the nodes' data and logs in this directory")
     options = parser.parse_args()
     software = Software(options.software or "minikafka")
     if software is Software.APACHE:
@@ -48,17 +52,21 @@ def main() -> int:
         network = None
         if options.faults == "cuts":
             if not namespaces.available():
-                say("cuts need root and iproute2")
+                say("--faults cuts needs root and iproute2")
                 return 1
             network = stack.enter_context(namespaces.Network(3))
         directory = options.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        places = None if network is None else network.places
+        hosts_and_launchers = None if network is None else network.hosts_and_launchers
         cluster = RunningCluster(
-            directory, software=software, first_id=1, dynamic=options.dynamic, places=places
+            directory,
+            software=software,
+            first_id=1,
+            dynamic=options.dynamic,
+            hosts_and_launchers=hosts_and_launchers,
         )
         stack.enter_context(cluster)
         chosen = list(islice(cycle(faults), options.cycles or len(faults)))
-        verdict, struck = run(
+        verdict, results = run(
             cluster,
             chosen,
             rate=options.rate,
@@ -67,13 +75,15 @@ def main() -> int:
             network=network,
         )
     for fault in faults:
-        of_fault = [each for each in struck if each.fault == fault.name]
+        of_fault = [each for each in results if each.fault == fault.name]
         for writer in WRITERS:
             gaps = sorted(each.gaps_ms[writer] for each in of_fault)
             if gaps:
                 middle = gaps[len(gaps) // 2]
-                say(f"{fault.name}, {writer}: waited {middle} ms (median), {gaps[-1]} at most")
-    say(f"{software.value}: {len(struck)} faults; {verdict}")
+                say(
+                    f"{fault.name}, {writer}: median write stall {middle} ms, longest {gaps[-1]} ms"
+                )
+    say(f"{software.value}: {len(results)} faults; {verdict}")
     return 0 if verdict.clean else 1
 
 

@@ -15,7 +15,7 @@ CUT_S = 12.0  # This exceeds the broker session timeout, so the majority fences 
 _ON_THE_WAY_S = 0.3
 
 
-class Scene(NamedTuple):
+class FaultTarget(NamedTuple):
     """The target of a fault. `progress` returns each writer's number of acknowledged records."""
 
     cluster: RunningCluster
@@ -25,13 +25,13 @@ class Scene(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """A named fault. `strike` injects and heals it, and returns once writes succeed again."""
+    """A named fault. `inject` injects and heals it, and returns once writes succeed again."""
 
     name: str
-    strike: Callable[[Scene], None]
+    inject: Callable[[FaultTarget], None]
 
 
-def until_progress(scene: Scene) -> None:
+def wait_for_acknowledgements(scene: FaultTarget) -> None:
     """Wait until every writer has received new acknowledgements."""
     time.sleep(_ON_THE_WAY_S)
     before = scene.progress()
@@ -43,56 +43,56 @@ def until_progress(scene: Scene) -> None:
     )
 
 
-def leader(scene: Scene) -> Node:
+def leader(scene: FaultTarget) -> Node:
     return scene.cluster.leader(scene.topic)
 
 
-def controller(scene: Scene) -> Node:
+def controller(scene: FaultTarget) -> Node:
     return scene.cluster.controller()
 
 
-def follower(scene: Scene) -> Node:
+def follower(scene: FaultTarget) -> Node:
     """Return a follower of the first partition, if possible not the active controller."""
     others = scene.cluster.others(leader(scene))
     active = controller(scene)
     return next((node for node in others if node is not active), others[0])
 
 
-def _kill(victim: Callable[[Scene], Node]) -> Callable[[Scene], None]:
-    def strike(scene: Scene) -> None:
+def _kill(victim: Callable[[FaultTarget], Node]) -> Callable[[FaultTarget], None]:
+    def inject(scene: FaultTarget) -> None:
         node = victim(scene)
         node.kill()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
         node.spawn()
 
-    return strike
+    return inject
 
 
-def _kill_all(scene: Scene) -> None:
+def _kill_all(scene: FaultTarget) -> None:
     scene.cluster.kill()
     scene.cluster.start()
-    until_progress(scene)
+    wait_for_acknowledgements(scene)
 
 
-def _pause(victim: Callable[[Scene], Node]) -> Callable[[Scene], None]:
-    def strike(scene: Scene) -> None:
+def _pause(victim: Callable[[FaultTarget], Node]) -> Callable[[FaultTarget], None]:
+    def inject(scene: FaultTarget) -> None:
         node = victim(scene)
         node.pause()
         time.sleep(PAUSE_S)
         node.resume()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
 
-    return strike
+    return inject
 
 
 def _cut(
-    victim: Callable[[Scene], Node], *, hears: bool, is_heard: bool, by_clients: bool
-) -> Callable[[Scene], None]:
+    victim: Callable[[FaultTarget], Node], *, hears: bool, is_heard: bool, by_clients: bool
+) -> Callable[[FaultTarget], None]:
     """Return a fault that isolates a node from its peers. With `by_clients`, clients still reach
     it.
     """
 
-    def strike(scene: Scene) -> None:
+    def inject(scene: FaultTarget) -> None:
         network = scene.network
         assert network is not None, "cuts need network namespaces"
         node = victim(scene)
@@ -104,9 +104,9 @@ def _cut(
                 network.drop(other, node.host)
         time.sleep(CUT_S)
         network.heal()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
 
-    return strike
+    return inject
 
 
 KILLS = (
@@ -116,19 +116,19 @@ KILLS = (
     Fault("kill -9 all at once", _kill_all),
 )
 PAUSES = (
-    Fault("stop the leader for 15 s", _pause(leader)),
-    Fault("stop the controller for 15 s", _pause(controller)),
-    Fault("stop a follower for 15 s", _pause(follower)),
+    Fault("pause the leader for 15 s", _pause(leader)),
+    Fault("pause the controller for 15 s", _pause(controller)),
+    Fault("pause a follower for 15 s", _pause(follower)),
 )
 CUTS = tuple(
     Fault(
-        f"cut {name}, {way}, {'clients reach it' if by_clients else 'from clients too'}",
+        f"isolate {name} from {'its peers' if by_clients else 'peers and clients'}, {way}",
         _cut(victim, hears=hears, is_heard=is_heard, by_clients=by_clients),
     )
     for way, hears, is_heard in (
-        ("both ways", False, False),
-        ("it is not heard", True, False),
-        ("it hears nothing", False, True),
+        ("both directions", False, False),
+        ("outgoing packets only", True, False),
+        ("incoming packets only", False, True),
     )
     for name, victim in (("the leader", leader), ("the controller", controller))
     for by_clients in (True, False)

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from harness import replicas
 from harness.cluster import RunningCluster
 
-from long_runs.cluster_kills.faults import Scene, until_progress
+from long_runs.cluster_kills.faults import FaultTarget, wait_for_acknowledgements
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC, WRITERS, read_all
 from long_runs.cluster_kills.verdict import Row
 from long_runs.cluster_kills.writer import Writer
@@ -20,22 +20,22 @@ class Load:
     def __init__(self, cluster: RunningCluster, writers: list[Writer]) -> None:
         self._cluster = cluster
         self._writers = writers
-        self.scene = Scene(cluster, TOPIC, None, lambda: [each.acked for each in writers])
+        self.scene = FaultTarget(cluster, TOPIC, None, lambda: [each.acked for each in writers])
 
-    def goes_on(self) -> None:
+    def wait_for_progress(self) -> None:
         """Wait until each writer has received new acknowledgements, and assert that none has
         failed.
         """
-        until_progress(self.scene)
+        wait_for_acknowledgements(self.scene)
         for writer in self._writers:
-            writer.assert_well()
+            writer.assert_healthy()
 
-    def judge(self) -> str:
+    def verify(self) -> str:
         """Stop the writers and verify the records. Then kill all nodes and compare their logs."""
         acknowledged: dict[Row, int] = {}
         for writer in self._writers:
             acknowledged |= writer.stop()
-        verdict = read_all(self._cluster.bootstrap).judge(acknowledged)
+        verdict = read_all(self._cluster.bootstrap).verify(acknowledged)
         assert verdict.clean, verdict
         self._cluster.wait_in_sync(TOPIC)
         ends = [self._end(index) for index in range(PARTITIONS)]
@@ -62,5 +62,5 @@ def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
             writers.append(Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate))
             stack.callback(writers[-1].kill)
         load = Load(cluster, writers)
-        load.goes_on()
+        load.wait_for_progress()
         yield load

@@ -10,7 +10,7 @@ from harness.cluster import RunningCluster
 from harness.namespaces import Network
 from harness.waiting import wait_until
 
-from long_runs.cluster_kills.faults import Fault, Scene
+from long_runs.cluster_kills.faults import Fault, FaultTarget
 from long_runs.cluster_kills.verdict import Ledger, Row, Verdict
 from long_runs.cluster_kills.writer import Writer
 
@@ -20,7 +20,7 @@ WRITERS = ("confluent", "sdk")
 _READ_S = 60.0
 
 
-class Struck(NamedTuple):
+class FaultResult(NamedTuple):
     """The cost of one fault. `gaps_ms` is each writer's longest time without an acknowledgement."""
 
     fault: str
@@ -36,39 +36,39 @@ def run(
     records: int,
     say: Callable[[str], None],
     network: Network | None = None,
-) -> tuple[Verdict, list[Struck]]:
+) -> tuple[Verdict, list[FaultResult]]:
     """Inject each fault while two writers produce `rate` records per second each.
 
     After the last fault, the writers continue until `records` records are acknowledged in total.
     """
     cluster.create_topic(TOPIC, PARTITIONS)
-    struck = []
+    results = []
     with ExitStack() as stack:
         writers = [
             Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate) for library in WRITERS
         ]
         for writer in writers:
             stack.callback(writer.kill)
-        scene = Scene(cluster, TOPIC, network, lambda: [writer.acked for writer in writers])
+        scene = FaultTarget(cluster, TOPIC, network, lambda: [writer.acked for writer in writers])
         wait_until(scene.progress, all, what="the first acknowledgements")
         for number, fault in enumerate(faults, 1):
             began = time.monotonic()
-            fault.strike(scene)
+            fault.inject(scene)
             cluster.wait_unfenced()
             cluster.wait_in_sync(TOPIC)
             for writer in writers:
-                writer.assert_well()
+                writer.assert_healthy()
             gaps = {writer.name: writer.longest_gap_ms() for writer in writers}
-            struck.append(Struck(fault.name, time.monotonic() - began, gaps))
+            results.append(FaultResult(fault.name, time.monotonic() - began, gaps))
             acked = sum(scene.progress())
-            said = ", ".join(f"{who} waited {gap} ms" for who, gap in gaps.items())
-            say(f"{number:>3} {fault.name}: {said}; in sync after {struck[-1].took_s:.1f} s; ")
-            say(f"    {acked} acknowledged")
+            said = ", ".join(f"{who} stalled for {gap} ms" for who, gap in gaps.items())
+            say(f"{number:>3} {fault.name}: {said}; in sync after {results[-1].took_s:.1f} s; ")
+            say(f"    {acked} records acknowledged so far")
         wait_until(lambda: sum(scene.progress()) >= records, what="all records", timeout_s=3600)
         acknowledged: dict[Row, int] = {}
         for writer in writers:
             acknowledged |= writer.stop()
-    return read_all(cluster.bootstrap).judge(acknowledged), struck
+    return read_all(cluster.bootstrap).verify(acknowledged), results
 
 
 def read_all(bootstrap: str) -> Ledger:
@@ -91,7 +91,7 @@ def read_all(bootstrap: str) -> Ledger:
         )
         while unfinished:
             first = consumer.poll(_READ_S)  # `consume` would wait for a full batch.
-            assert first is not None, f"nothing for {_READ_S} s, {unfinished} not read to the end"
+            assert first is not None, f"timed out before the end of partitions {unfinished}"
             for message in (first, *consumer.consume(10_000, 0)):
                 partition = message.partition()
                 assert partition is not None

@@ -16,18 +16,18 @@ Row = tuple[str, int]  # writer and partition
 class Verdict(NamedTuple):
     records: int
     lost: int
-    doubled: int
+    duplicated: int
     out_of_order: int
     unknown: int
     examples: tuple[str, ...]
 
     @property
     def clean(self) -> bool:
-        return not (self.lost or self.doubled or self.out_of_order or self.unknown)
+        return not (self.lost or self.duplicated or self.out_of_order or self.unknown)
 
     def __str__(self) -> str:
-        counts = f"{self.records} records: {self.lost} lost, {self.doubled} doubled, "
-        counts += f"{self.out_of_order} out of order, {self.unknown} that nobody wrote"
+        counts = f"{self.records} records: {self.lost} lost, {self.duplicated} duplicated, "
+        counts += f"{self.out_of_order} out of order, {self.unknown} never acknowledged"
         return "\n".join((counts, *self.examples))
 
 
@@ -41,11 +41,11 @@ class Ledger:
         """Add the next record that was read from a partition."""
         self._read[writer, partition].append(number)
 
-    def judge(self, acknowledged: Mapping[Row, int]) -> Verdict:
+    def verify(self, acknowledged: Mapping[Row, int]) -> Verdict:
         """Compare the records that were read with the acknowledged count per writer
         and partition.
         """
-        lost = doubled = out_of_order = unknown = 0
+        lost = duplicated = out_of_order = unknown = 0
         examples: list[str] = []
         for row in sorted(acknowledged.keys() | self._read.keys()):
             numbers = self._read[row]
@@ -54,17 +54,17 @@ class Ledger:
             missing = sorted(set(range(count)) - found)
             backwards = [(before, after) for before, after in pairwise(numbers) if after < before]
             lost += len(missing)
-            doubled += len(numbers) - len(found)
+            duplicated += len(numbers) - len(found)
             out_of_order += len(backwards)
             unknown += sum(number >= count for number in found)
             if missing:
                 examples.append(f"{row}: lost {_shown(missing)}")
             if len(numbers) > len(found):
-                examples.append(f"{row}: {len(numbers)} records, {len(found)} of them different")
+                examples.append(f"{row}: {len(numbers)} records, but only {len(found)} distinct")
             if backwards:
-                examples.append(f"{row}: goes back from and to {_shown(backwards)}")
+                examples.append(f"{row}: these pairs are out of order: {_shown(backwards)}")
         total = sum(map(len, self._read.values()))
-        return Verdict(total, lost, doubled, out_of_order, unknown, tuple(examples))
+        return Verdict(total, lost, duplicated, out_of_order, unknown, tuple(examples))
 
 
 def _shown(values: list[int] | list[tuple[int, int]]) -> str:

@@ -22,7 +22,7 @@ class Writer(ClientProcess):
         settings |= {"partitions": str(partitions), "rate": str(rate)}
         super().__init__(python_command("writer"), settings)
 
-    def _heard(self, line: str) -> None:
+    def _on_stdout_line(self, line: str) -> None:
         event = json.loads(line)
         if event["event"] == "progress":
             self.acked = event["acked"]
@@ -31,9 +31,9 @@ class Writer(ClientProcess):
         else:
             self.events.append(event)
 
-    def assert_well(self) -> None:
+    def assert_healthy(self) -> None:
         self.assert_alive()
-        assert not self._said("failure"), self.story()
+        assert not self._events_of("failure"), self.diagnostics()
 
     def longest_gap_ms(self) -> int:
         """Return the longest time without an acknowledgement since the previous call.
@@ -46,9 +46,9 @@ class Writer(ClientProcess):
     def stop(self) -> dict[Row, int]:
         """Flush and stop the producer. Return the number of acknowledged records per partition."""
         self._command("stop")
-        self._ended(_FLUSH_TIMEOUT_S)
-        assert self._said("totals"), self.story()
-        assert not self._said("failure"), self.story()
-        (totals,) = self._said("totals")
-        assert totals["acked"] == totals["sent"], self.story()
+        self._wait_for_exit(_FLUSH_TIMEOUT_S)
+        assert self._events_of("totals"), self.diagnostics()
+        assert not self._events_of("failure"), self.diagnostics()
+        (totals,) = self._events_of("totals")
+        assert totals["acked"] == totals["sent"], self.diagnostics()
         return {(self.name, index): count for index, count in enumerate(totals["acked"])}

@@ -24,8 +24,9 @@ async def main() -> None:
         ran, promises = await every_crash(seed, scenario(seed), every_append=seed % 2 == 0)
         cases, checks = cases + ran, checks + promises
     sys.stdout.write(
-        f"{arguments.scenarios} scenarios, {cases} crashes, {checks} promises held against the"
-        f" disk: nothing lost, every log opened; {time.monotonic() - began:.0f} s\n"
+        f"{arguments.scenarios} scenarios, {cases} crashes, {checks} durability checks"
+        " passed. No record was lost and every log could be opened. Took "
+        f"{time.monotonic() - began:.0f} s\n"
     )
 
 

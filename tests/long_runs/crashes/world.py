@@ -89,7 +89,7 @@ class World:
         if "t" in found and found["t"].topic_id == TOPIC_ID:
             self.log = self.directory.open_log("t", 0, **common)  # type: ignore[arg-type]
         else:
-            require(self.promised == 0, "a log that was flushed has lost its name or its id")
+            require(self.promised == 0, "a flushed log has lost its directory or its topic id")
             if "t" in found:
                 self.directory.set_aside("t", 0, uuid.uuid4())
             self.log = self.directory.create_log("t", 0, TOPIC_ID, **common)  # type: ignore[arg-type]
@@ -122,7 +122,9 @@ class World:
         made = batch(
             1 + second % 3, size=second % 200, producer=(producer, 0, sequence), transactional=True
         )
-        require(self.log.producers.check(read_header(made)) is None, "the next batch in sequence")
+        require(
+            self.log.producers.check(read_header(made)) is None, "the next sequence was rejected"
+        )
         await self._write(made)
 
     async def _marker(self, first: int, second: int) -> None:
@@ -134,7 +136,9 @@ class World:
         stored[0:8] = end.to_bytes(8, "big")
         stored[12:16] = self.epoch.to_bytes(4, "big")
         self.batches.append(Stored(bytes(stored)))  # A crash inside `append` may keep it.
-        require(self.log.append(made, read_header(made), self.epoch, NOW_MS) == end, "the next")
+        require(
+            self.log.append(made, read_header(made), self.epoch, NOW_MS) == end, "wrong base offset"
+        )
         if self.every_append:
             await self._flush(0, 0)
 
@@ -151,7 +155,7 @@ class World:
         self.disk.heal()
         segment = self.log.segments.active
         last_entry = max(segment.index.positions, default=-1)
-        require(last_entry < max(segment.size, 1), "an index entry of what is not there")
+        require(last_entry < max(segment.size, 1), "an index entry points beyond the segment")
         self._read_back()
 
     def _read_back(self) -> None:
@@ -161,15 +165,15 @@ class World:
             offset = one.header.base_offset
             if offset >= log.log_start_offset:
                 read = log.read(offset, 0, max_offset=log.log_end_offset, min_one_batch=True)
-                require(read.region is not None, "a batch is not found")
+                require(read.region is not None, "a batch cannot be read at its offset")
                 assert read.region is not None
                 data = read.region.read(0, read.size)
                 read.region.release()
-                require(data == one.data, "another batch is found")
+                require(data == one.data, "a read returned the wrong batch")
 
     async def _flush(self, first: int, second: int) -> None:
         wanted = self.log.log_end_offset
-        require(await self.log.flush() >= wanted, "a flush covers what was there")
+        require(await self.log.flush() >= wanted, "a flush did not cover all records")
         self._promise()
 
     async def _roll(self, first: int, second: int) -> None:
@@ -192,7 +196,9 @@ class World:
         self.deleted = min(self.deleted, log.log_start_offset)
         starts = [start for _, start in log.leader_epochs.entries()]
         if log.log_end_offset < before:
-            require(max(starts, default=-1) < log.log_end_offset, "an epoch of what was cut")
+            require(
+                max(starts, default=-1) < log.log_end_offset, "a truncated leader epoch remains"
+            )
         self._read_back()
         await self._lead(0, 0)
 
@@ -237,7 +243,7 @@ class World:
         await self.directory.close(clean=True)
         self._promise()
         self.open(self.mount)
-        require(self.directory.was_clean, "a clean stop leaves the marker")
+        require(self.directory.was_clean, "a clean shutdown left no marker file")
         self.check(clean=True)
 
     # -- checks
@@ -253,7 +259,7 @@ class World:
             self.disk.surely(f"{PATH}/{base:020d}.log") or b""
             for base in self.log.segments.base_offsets
         )
-        require(surely.endswith(wanted), "a loss of power now would take what was flushed")
+        require(surely.endswith(wanted), "a power loss now would lose flushed records")
 
     def check(self, *, clean: bool = False) -> None:
         """Check a reopened log: it must be one of `versions` and contain all flushed records."""
@@ -262,20 +268,22 @@ class World:
         for one in found:
             require(has_valid_crc(memoryview(one)), "a damaged batch is served")
         start, end = log.log_start_offset, log.log_end_offset
-        require(start <= max(self.start, end), "the log start offset moved beyond what was asked")
-        require(start >= self.deleted, "records are back that were reported as deleted")
+        require(start <= max(self.start, end), "the log start offset is higher than requested")
+        require(start >= self.deleted, "records have reappeared after their deletion")
         legal = [version for version in self.versions if is_run(found, version, start, end)]
-        require(bool(legal), f"the log from {start} to {end} is none that ever was")
+        require(bool(legal), f"the log from {start} to {end} matches no earlier version")
         must = [
             one
             for one in self.batches
             if one.header.base_offset >= max(self.start, start)
             and one.header.next_offset <= self.promised
         ]
-        require({one.data for one in must} <= set(found), "promised records are gone")
-        require(end >= self.promised or self.promised == 0, "the promised end is gone")
+        require({one.data for one in must} <= set(found), "flushed records are missing")
+        require(
+            end >= self.promised or self.promised == 0, "the log ends before the flushed offset"
+        )
         if clean:
-            require(legal[-1] is self.batches, "a clean stop keeps everything")
+            require(legal[-1] is self.batches, "a clean shutdown lost changes")
         check_derived(log, found)
         self.below_start |= {
             one.header.base_offset: one for one in legal[-1] if one.header.next_offset <= start
@@ -319,25 +327,33 @@ def check_derived(log: PartitionLog, found: list[bytes]) -> None:
         header = read_header(one)
         if header.base_offset >= log.log_start_offset:
             epoch = log.leader_epochs.at(header.base_offset)
-            require(epoch == header.partition_leader_epoch, "the epoch of a batch")
+            require(
+                epoch == header.partition_leader_epoch,
+                "a batch's leader epoch is not in the epoch cache",
+            )
         if header.producer_id >= 0 and not header.is_control:
             last[header.producer_id] = (header.last_sequence, header.last_offset)
     for producer_id, (sequence, offset) in last.items():
         entry = log.producers.entries.get(producer_id)
-        require(entry is not None, "a producer is forgotten")
+        require(entry is not None, "a producer is missing from the producer state")
         assert entry is not None
-        require((entry.last_sequence, entry.last_offset) == (sequence, offset), "its last batch")
+        require(
+            (entry.last_sequence, entry.last_offset) == (sequence, offset),
+            "a producer's last batch is wrong",
+        )
     known = {read_header(one).producer_id for one in found}
     if log.log_start_offset == 0 and found and read_header(found[0]).base_offset == 0:
         extra = {key for key, entry in log.producers.entries.items() if entry.last_offset >= 0}
-        require(extra <= known, "a producer of batches that are not there")
+        require(extra <= known, "the producer state has a producer without batches")
         require(
             sorted(log.reader.aborted_transactions(0, 2**62)) == aborted(found),
-            "aborted transactions",
+            "the aborted transactions do not match the batches",
         )
     stamps = [read_header(one).max_timestamp for one in found]
     if stamps:
-        require(log.segments.largest_timestamp() >= max(stamps), "the largest timestamp")
+        require(
+            log.segments.largest_timestamp() >= max(stamps), "the largest timestamp is too small"
+        )
 
 
 def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:

@@ -19,7 +19,7 @@ async def main() -> int:
     sys.stdout.write(table(counts))
     for text in bad[:20]:
         sys.stdout.write(f"{text}\n")
-    sys.stdout.write(f"{arguments.flips} flips, {len(bad)} served as good; ")
+    sys.stdout.write(f"{arguments.flips} flips, {len(bad)} of them undetected. Took ")
     sys.stdout.write(f"{time.monotonic() - began:.0f} s\n")
     return 1 if bad else 0
 

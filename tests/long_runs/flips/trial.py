@@ -13,13 +13,13 @@ from minikafka.server.log.partition_log import PartitionLog
 HARMLESS = "harmless"
 REPORTED = "reported"
 REFUSED = "refused"
-CRC = "left to the reader's CRC"
-BAD = "served as good"
+CRC = "caught by the client's CRC"
+BAD = "served undetected"
 
 _IN_LOG = ("start", "end", "producers")
 
 
-class Told(logging.Handler):
+class WarningCollector(logging.Handler):
     """Collects the warnings and errors that the log package writes."""
 
     def __init__(self) -> None:
@@ -43,9 +43,11 @@ def flip(template: Template, random: Random) -> tuple[str, int, int]:
     return path, int(random.random() * len(template.files[path])), 1 << int(random.random() * 8)
 
 
-def outcome(template: Template, path: str, position: int, mask: int, told: Told) -> str:
+def outcome(
+    template: Template, path: str, position: int, mask: int, collector: WarningCollector
+) -> str:
     """Flip one bit, and classify how the log handles it."""
-    told.lines.clear()
+    collector.lines.clear()
     damaged = bytearray(template.files[path])
     damaged[position] ^= mask
     try:
@@ -55,13 +57,13 @@ def outcome(template: Template, path: str, position: int, mask: int, told: Told)
             # The CRC does not cover the leader epoch, so only the checkpoint can reveal a plausible
             # wrong one.
             is_epoch = kind(path) == "log" and _in_epoch(template.files[path], position)
-            return REPORTED if is_epoch and told.lines else BAD
+            return REPORTED if is_epoch and collector.lines else BAD
         found = answers(log)
         log.append(made := batch(), read_header(made), 99, 0)
         log.close()
     except (CorruptLogError, LogDirectoryError):
         return REFUSED
-    if told.lines:
+    if collector.lines:
         return REPORTED
     if served == CRC:
         return CRC

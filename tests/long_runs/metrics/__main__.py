@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.broker import Listener, Software, free_port
 from harness.cluster import RunningCluster
 
-from long_runs.metrics import story
+from long_runs.metrics import steps
 from long_runs.metrics.prometheus import scraping
 
 # The brokers must authenticate when they ask each other for end offsets.
@@ -42,11 +42,11 @@ def main() -> None:
         with (
             cluster,
             scraping(Path(scratch, "prometheus"), targets) as prometheus,
-            story.under_load(cluster),
+            steps.under_load(cluster),
         ):
-            story.counts_are_exact(cluster, prometheus)
-            story.the_dashboard_has_data(prometheus)
-            story.the_controller_dies_and_returns(cluster, prometheus)
+            steps.counts_are_exact(cluster, prometheus)
+            steps.the_dashboard_has_data(prometheus)
+            steps.the_controller_dies_and_returns(cluster, prometheus)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from harness.broker import RunningBroker, Software, free_port
 
-from long_runs.robustness.logins import LoginStorm, broker_with_sasl
+from long_runs.robustness.logins import SaslFuzzer, broker_with_sasl
 from long_runs.robustness.trial import Trial
 
 LOGIN_SHARE = 4
@@ -48,13 +48,13 @@ def main() -> int:
         RunningBroker(Path(directory), software=Software.MINIKAFKA) as broker,
     ):
         faults += run(Trial(broker, arguments.seed), arguments.frames)
-    say("before and during logins")
+    say("Fuzzing the SASL listener, before and during authentication")
     with (
         tempfile.TemporaryDirectory() as directory,
         broker_with_sasl(Path(directory), sasl_port) as broker,
     ):
-        storm = LoginStorm(broker, arguments.seed, sasl_port)
-        faults += run(Trial(broker, arguments.seed, storm), arguments.frames // LOGIN_SHARE)
+        fuzzer = SaslFuzzer(broker, arguments.seed, sasl_port)
+        faults += run(Trial(broker, arguments.seed, fuzzer), arguments.frames // LOGIN_SHARE)
     for fault in faults:
         say(f"FAULT: {fault}")
     return 1 if faults else 0

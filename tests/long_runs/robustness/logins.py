@@ -14,7 +14,7 @@ from harness.broker import RunningBroker, Software
 from harness.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
 from harness.peer import Peer, framed
 
-from long_runs.robustness.storm import BadAnswerError, Storm
+from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
 from minikafka.channel.sasl_mechanisms import oauth_bearer
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -46,7 +46,7 @@ def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
     return broker
 
 
-class LoginStorm(Storm):
+class SaslFuzzer(Fuzzer):
     """A fuzzer that sends its frames to the SASL listener."""
 
     def __init__(self, broker: RunningBroker, seed: int, sasl_port: int) -> None:
@@ -60,7 +60,7 @@ class LoginStorm(Storm):
         for _ in range(count):
             payloads = self._login_with_a_fault()
             with Peer(self.broker.host, self._sasl_port) as peer:
-                self._judge_login(payloads, list(_answers(peer, payloads)))
+                self._validate_login(payloads, list(_answers(peer, payloads)))
             self.outcomes["closed"] += 1
 
     def _login_with_a_fault(self) -> list[bytes]:
@@ -69,26 +69,30 @@ class LoginStorm(Storm):
         messages = list(MESSAGES[mechanism])
         lot = source.random()
         if lot < 0.4:
-            place = source.randrange(len(messages))
-            messages[place] = self._mutator.damaged(messages[place])
+            position = source.randrange(len(messages))
+            messages[position] = self._mutator.damaged(messages[position])
         steps = [
             framed(ApiVersionsRequest(), 0)[4:],
             framed(SaslHandshakeRequest(mechanism=mechanism), 0 if is_bare else 1)[4:],
             *(each if is_bare else _authenticate(each, source.randint(0, 2)) for each in messages),
         ]
         if lot >= 0.4:
-            place = source.randrange(len(steps))
-            steps[place] = self._mutator.damaged(steps[place]) if lot < 0.7 else self._shot().data
+            position = source.randrange(len(steps))
+            steps[position] = (
+                self._mutator.damaged(steps[position]) if lot < 0.7 else self._next_request().data
+            )
         return steps
 
-    def _judge_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
+    def _validate_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
         sent = " ".join(payload.hex() for payload in payloads)
         if any(answer.startswith(SENTINEL.to_bytes(4)) for answer in answers):
-            raise BadAnswerError(f"served without a login, after {sent}")
+            raise BadAnswerError(f"the broker served an unauthenticated client that sent {sent}")
         for payload, answer in zip(payloads, answers, strict=False):
             has_header = len(payload) >= 8 and answer[:4] == payload[4:8]
             if has_header and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
-                raise BadAnswerError(f"{payload.hex()} was answered before a login, in {sent}")
+                raise BadAnswerError(
+                    f"{payload.hex()} was answered before authentication in {sent}"
+                )
         self.outcomes["answered"] += len(answers)
 
 
@@ -108,4 +112,6 @@ def _answers(peer: Peer, payloads: list[bytes]) -> Iterator[bytes]:
             while True:
                 yield peer._receive(int.from_bytes(peer._receive(4)))
     except TimeoutError as error:
-        raise BadAnswerError(f"stays open after {b''.join(frames).hex()}") from error
+        raise BadAnswerError(
+            f"the connection stayed open after {b''.join(frames).hex()}"
+        ) from error

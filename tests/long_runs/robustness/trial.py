@@ -9,7 +9,7 @@ from harness.peer import Peer, Topic, batch_of, records_of
 from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.robustness import process
-from long_runs.robustness.storm import BadAnswerError, Storm
+from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
 from minikafka.protocol.errors import ErrorCode
 
 STEPS = 10
@@ -23,10 +23,10 @@ DESCRIPTOR_GROWTH = 8
 class Trial:
     """Runs a fuzzer in steps. Afterwards, `faults` lists what the broker did wrong."""
 
-    def __init__(self, broker: RunningBroker, seed: int, storm: Storm | None = None) -> None:
+    def __init__(self, broker: RunningBroker, seed: int, fuzzer: Fuzzer | None = None) -> None:
         self.broker = broker
         self.seed = seed
-        self.storm = storm or Storm(broker, seed)
+        self.fuzzer = fuzzer or Fuzzer(broker, seed)
         self.rss_kib: list[int] = []
         self.descriptors: list[int] = []
         self._failure: str | None = None
@@ -36,8 +36,8 @@ class Trial:
         step = max(count // STEPS, 1)
         for number in range(STEPS):
             try:
-                self.storm.renew_topics()
-                self.storm.run(step)
+                self.fuzzer.renew_topics()
+                self.fuzzer.run(step)
             except (BadAnswerError, OSError) as error:
                 self._failure = f"{type(error).__name__}: {error}"
                 return
@@ -48,8 +48,8 @@ class Trial:
         """Close the fuzzer's connections, delete its topics, and measure the broker's resource
         usage.
         """
-        self.storm.close()
-        self.storm.delete_topics()
+        self.fuzzer.close()
+        self.fuzzer.delete_topics()
         gc.collect()
         self.rss_kib.append(process.rss_kib(self.broker.pid))
         self.descriptors.append(process.descriptor_count(self.broker.pid))
@@ -60,9 +60,11 @@ class Trial:
 
     def report(self) -> str:
         """Format a summary of the outcomes and error codes."""
-        outcomes = ", ".join(f"{n} {what}" for what, n in self.storm.outcomes.most_common())
-        codes = ", ".join(f"{code}: {n}" for code, n in sorted(self.storm.errors.items()))
-        return f"{outcomes}\nerror codes in answers: {codes}\n{self._log_lines()} lines in the log"
+        outcomes = ", ".join(f"{n} {what}" for what, n in self.fuzzer.outcomes.most_common())
+        codes = ", ".join(f"{code}: {n}" for code, n in sorted(self.fuzzer.errors.items()))
+        return (
+            f"{outcomes}\nerror codes in responses: {codes}\n{self._log_lines()} lines in the log"
+        )
 
     def faults(self) -> list[str]:
         """Return all faults found. This also produces, fetches, kills and restarts the broker."""
@@ -106,7 +108,7 @@ class Trial:
             at = text.index("Traceback (most recent call last)")
             yield f"{count} tracebacks in the log, the first: {text[max(at - 300, 0) : at + 3000]}"
         # The broker may log one line per closed connection, and a few lines per topic.
-        outcomes = self.storm.outcomes
+        outcomes = self.fuzzer.outcomes
         bad = outcomes["closed"] + outcomes["bad prefix"] + outcomes["waits"]
         lines = self._log_lines()
         if lines > bad * 1.1 + 200:

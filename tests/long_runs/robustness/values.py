@@ -41,7 +41,7 @@ SMALL = {
 }
 
 
-class Imagination:
+class RequestGenerator:
     """Generates random requests. `topics` holds the names and ids of topics that may exist."""
 
     def __init__(self, source: random.Random, topics: Sequence[tuple[str, uuid.UUID]]) -> None:

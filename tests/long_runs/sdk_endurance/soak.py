@@ -109,7 +109,7 @@ async def run(bootstrap: str, minutes: float) -> bool:
     await asyncio.sleep(0.1)  # Transports close their sockets in a later iteration.
     after = usage()
     left = (after.tasks - before.tasks, after.descriptors - before.descriptors)
-    say(f"left behind: {left[0]} tasks, {left[1]} descriptors")
+    say(f"leaked: {left[0]} tasks, {left[1]} descriptors")
     return all([load.report(), is_flat(samples), idle < _ALLOWED_IDLE_CPU, not any(left)])
 
 

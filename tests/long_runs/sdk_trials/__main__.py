@@ -52,7 +52,10 @@ async def run(trials: int, seed: int) -> list[Outcome]:
             for failure, moment in plan[first : first + _ROUNDS_OF_A_BROKER]:
                 outcomes += await run_round(world, TRIALS.values(), failure, moment)
         latest = max(outcomes, key=lambda each: each.late_s)
-        say(f"{len(outcomes):>6} trials, latest {latest.late_s * 1000:+.0f} ms: {latest.trial}")
+        say(
+            f"{len(outcomes):>6} trials, worst overrun {latest.late_s * 1000:+.0f} ms: "
+            f"{latest.trial}"
+        )
     return outcomes
 
 
@@ -60,7 +63,7 @@ def report(outcomes: Sequence[Outcome]) -> bool:
     """Print a row for each awaitable, and return whether all calls were on time and
     without faults.
     """
-    say("| awaitable | trials | interrupted | latest, ms | loop's own, ms | too late | the SDK's |")
+    say("| awaitable | trials | interrupted | overrun, ms | stall, ms | failed | SDK's fault |")
     say("|---|---|---|---|---|---|---|")
     for name in TRIALS:
         mine = [each for each in outcomes if each.trial == name]
@@ -73,20 +76,21 @@ def report(outcomes: Sequence[Outcome]) -> bool:
             f"{latest.late_s * 1000:+.0f}",
             f"{latest.stalled_s * 1000:.0f}",
             len(bad),
-            sum(_is_the_sdks(each) for each in bad),
+            sum(_is_fault_of_the_sdk(each) for each in bad),
         )
         say(f"| {' | '.join(map(str, cells))} |")
     bad = [each for each in outcomes if each.late_s > ALLOWED_S or each.fault]
-    guilty = [each for each in bad if _is_the_sdks(each)]
+    guilty = [each for each in bad if _is_fault_of_the_sdk(each)]
     for each in guilty:
-        say(f"THE SDK'S: {each}")
-    say(f"{len(bad)} of {len(outcomes)} too late or wrong, {len(guilty)} of them by the SDK.")
-    say("latest: behind the call's timeout. loop's own: how late the timers of the same loop were")
-    say("during that call, for want of a processor. the SDK's: too late even without that.")
+        say(f"FAILED BECAUSE OF THE SDK: {each}")
+    say(f"{len(bad)} of {len(outcomes)} calls failed, {len(guilty)} of them because of the SDK.")
+    say("overrun: the longest time by which a call exceeded its timeout.")
+    say("stall: how long the event loop was stalled during that call, as on a busy machine.")
+    say("SDK's fault: calls that raised unexpectedly, or were late even without the stall.")
     return not bad
 
 
-def _is_the_sdks(outcome: Outcome) -> bool:
+def _is_fault_of_the_sdk(outcome: Outcome) -> bool:
     return bool(outcome.fault) or outcome.late_s > ALLOWED_S + outcome.stalled_s
 
 

@@ -3,7 +3,15 @@
 from collections.abc import AsyncIterator, Awaitable, Callable
 from uuid import UUID
 
-from long_runs.sdk_trials.world import BRIEFLY, GROUP, PLACE, TOPIC, Call, World, trial
+from long_runs.sdk_trials.world import (
+    FIRST_PARTITION,
+    GROUP,
+    SHORT_TIMEOUTS,
+    TOPIC,
+    Call,
+    World,
+    trial,
+)
 from minikafka_client import (
     EARLIEST,
     Acl,
@@ -33,16 +41,20 @@ CALLS: dict[str, Ask] = {
     "alter_configs": lambda admin, _, ms: admin.alter_configs(
         ResourceType.TOPIC, TOPIC, {"retention.ms": "100000000"}, timeout_ms=ms
     ),
-    "delete_records": lambda admin, _, ms: admin.delete_records({PLACE: 1}, timeout_ms=ms),
-    "list_offsets": lambda admin, _, ms: admin.list_offsets({PLACE: EARLIEST}, timeout_ms=ms),
+    "delete_records": lambda admin, _, ms: admin.delete_records(
+        {FIRST_PARTITION: 1}, timeout_ms=ms
+    ),
+    "list_offsets": lambda admin, _, ms: admin.list_offsets(
+        {FIRST_PARTITION: EARLIEST}, timeout_ms=ms
+    ),
     "try_list_offsets": lambda admin, _, ms: admin.try_list_offsets(
-        {PLACE: EARLIEST}, timeout_ms=ms
+        {FIRST_PARTITION: EARLIEST}, timeout_ms=ms
     ),
     "describe_topics_at": lambda admin, _, ms: admin.describe_topics_at(0, timeout_ms=ms),
     "list_replica_offsets": lambda admin, _, ms: admin.list_replica_offsets(
-        0, [PLACE], timeout_ms=ms
+        0, [FIRST_PARTITION], timeout_ms=ms
     ),
-    "read_batches": lambda admin, _, ms: admin.read_batches(PLACE, 1, timeout_ms=ms),
+    "read_batches": lambda admin, _, ms: admin.read_batches(FIRST_PARTITION, 1, timeout_ms=ms),
     "list_offsets_of_groups": lambda admin, _, ms: admin.list_offsets_of_groups(
         [GROUP], timeout_ms=ms
     ),
@@ -50,12 +62,12 @@ CALLS: dict[str, Ask] = {
     "describe_group": lambda admin, _, ms: admin.describe_group(GROUP, timeout_ms=ms),
     "group_lag": lambda admin, _, ms: admin.group_lag(GROUP, timeout_ms=ms),
     "alter_partition_reassignments": lambda admin, _, ms: admin.alter_partition_reassignments(
-        {PLACE: [0]}, timeout_ms=ms
+        {FIRST_PARTITION: [0]}, timeout_ms=ms
     ),
     "delete_group": lambda admin, world, ms: admin.delete_group(world.fresh("no"), timeout_ms=ms),
     "list_group_offsets": lambda admin, _, ms: admin.list_group_offsets(GROUP, timeout_ms=ms),
     "alter_group_offsets": lambda admin, _, ms: admin.alter_group_offsets(
-        GROUP, {PLACE: 2}, timeout_ms=ms
+        GROUP, {FIRST_PARTITION: 2}, timeout_ms=ms
     ),
     "delete_group_offsets": lambda admin, _, ms: admin.delete_group_offsets(
         GROUP, [(TOPIC, 2)], timeout_ms=ms
@@ -65,7 +77,7 @@ CALLS: dict[str, Ask] = {
         "q", timeout_ms=ms
     ),
     "alter_share_group_offsets": lambda admin, _, ms: admin.alter_share_group_offsets(
-        "q", {PLACE: 1}, timeout_ms=ms
+        "q", {FIRST_PARTITION: 1}, timeout_ms=ms
     ),
     "delete_share_group_offsets": lambda admin, _, ms: admin.delete_share_group_offsets(
         "q", [TOPIC], timeout_ms=ms
@@ -85,15 +97,17 @@ CALLS: dict[str, Ask] = {
     "update_features": lambda admin, _, ms: admin.update_features(
         {"metadata.version": 32_000}, timeout_ms=ms
     ),
-    "elect_leaders": lambda admin, _, ms: admin.elect_leaders([PLACE], timeout_ms=ms),
+    "elect_leaders": lambda admin, _, ms: admin.elect_leaders([FIRST_PARTITION], timeout_ms=ms),
     "list_partition_reassignments": lambda admin, _, ms: admin.list_partition_reassignments(
         timeout_ms=ms
     ),
-    "describe_producers": lambda admin, _, ms: admin.describe_producers(PLACE, timeout_ms=ms),
+    "describe_producers": lambda admin, _, ms: admin.describe_producers(
+        FIRST_PARTITION, timeout_ms=ms
+    ),
     "list_transactions": lambda admin, _, ms: admin.list_transactions(timeout_ms=ms),
     "describe_transaction": lambda admin, _, ms: admin.describe_transaction("t", timeout_ms=ms),
     "abort_transaction": lambda admin, _, ms: admin.abort_transaction(
-        PLACE, producer_id=1, producer_epoch=0, timeout_ms=ms
+        FIRST_PARTITION, producer_id=1, producer_epoch=0, timeout_ms=ms
     ),
     "list_config_resources": lambda admin, _, ms: admin.list_config_resources(timeout_ms=ms),
     "describe_client_quotas": lambda admin, _, ms: admin.describe_client_quotas(timeout_ms=ms),
@@ -118,7 +132,7 @@ CALLS: dict[str, Ask] = {
 def enter_call(name: str, ask: Ask) -> None:
     @trial(f"Admin.{name}")
     async def one_call(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-        async with Admin(world.bootstrap, **BRIEFLY) as admin:
+        async with Admin(world.bootstrap, **SHORT_TIMEOUTS) as admin:
             yield lambda: ask(admin, world, timeout_ms)
 
 

@@ -4,13 +4,21 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
-from long_runs.sdk_trials.world import BRIEFLY, GROUP, PLACE, TOPIC, Call, World, trial
+from long_runs.sdk_trials.world import (
+    FIRST_PARTITION,
+    GROUP,
+    SHORT_TIMEOUTS,
+    TOPIC,
+    Call,
+    World,
+    trial,
+)
 from minikafka_client import Consumer
 
 
 @trial("Consumer.start")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    consumer = Consumer(world.bootstrap, connect_timeout_ms=timeout_ms, **BRIEFLY)
+    consumer = Consumer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
     yield consumer.start
     await consumer.close()
 
@@ -18,7 +26,7 @@ async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 @trial("Consumer.start", variant="with topics")
 async def start_with_topics(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     topics = (TOPIC, world.fresh("unheard"))
-    consumer = Consumer(world.bootstrap, *topics, api_timeout_ms=timeout_ms, **BRIEFLY)
+    consumer = Consumer(world.bootstrap, *topics, api_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
     yield consumer.start
     await consumer.close()
 
@@ -27,7 +35,7 @@ async def start_with_topics(world: World, timeout_ms: float) -> AsyncIterator[Ca
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     group = world.fresh("trials-group")
     consumer = Consumer(
-        world.bootstrap, TOPIC, group=group, connect_timeout_ms=timeout_ms, **BRIEFLY
+        world.bootstrap, TOPIC, group=group, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS
     )
     yield consumer.__aenter__
     await consumer.close()
@@ -66,53 +74,57 @@ async def commit(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Consumer.committed")
 async def committed(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, group=GROUP, auto_commit_ms=None, **BRIEFLY) as consumer:
-        yield lambda: consumer.committed([PLACE], timeout_ms)
+    async with Consumer(
+        world.bootstrap, group=GROUP, auto_commit_ms=None, **SHORT_TIMEOUTS
+    ) as consumer:
+        yield lambda: consumer.committed([FIRST_PARTITION], timeout_ms)
 
 
 @trial("Consumer.position")
 async def position(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, **SHORT_TIMEOUTS) as consumer:
 
         async def call() -> object:
-            consumer.assign([PLACE])
-            return await consumer.position(PLACE, timeout_ms)
+            consumer.assign([FIRST_PARTITION])
+            return await consumer.position(FIRST_PARTITION, timeout_ms)
 
         yield call
 
 
 @trial("Consumer.position", variant="of a group")
 async def position_of_group(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, group=GROUP, auto_commit_ms=None, **BRIEFLY) as consumer:
+    async with Consumer(
+        world.bootstrap, group=GROUP, auto_commit_ms=None, **SHORT_TIMEOUTS
+    ) as consumer:
 
         async def call() -> object:
-            consumer.assign([PLACE])
-            return await consumer.position(PLACE, timeout_ms)
+            consumer.assign([FIRST_PARTITION])
+            return await consumer.position(FIRST_PARTITION, timeout_ms)
 
         yield call
 
 
 @trial("Consumer.offsets_for_times")
 async def offsets_for_times(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, **BRIEFLY) as consumer:
-        yield lambda: consumer.offsets_for_times({PLACE: 1}, timeout_ms)
+    async with Consumer(world.bootstrap, **SHORT_TIMEOUTS) as consumer:
+        yield lambda: consumer.offsets_for_times({FIRST_PARTITION: 1}, timeout_ms)
 
 
 @trial("Consumer.beginning_offsets")
 async def beginning_offsets(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, **BRIEFLY) as consumer:
-        yield lambda: consumer.beginning_offsets([PLACE], timeout_ms)
+    async with Consumer(world.bootstrap, **SHORT_TIMEOUTS) as consumer:
+        yield lambda: consumer.beginning_offsets([FIRST_PARTITION], timeout_ms)
 
 
 @trial("Consumer.end_offsets")
 async def end_offsets(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, TOPIC, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, TOPIC, **SHORT_TIMEOUTS) as consumer:
         yield lambda: consumer.end_offsets(consumer.assignment, timeout_ms)
 
 
 @trial("Consumer.partitions")
 async def partitions(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, **SHORT_TIMEOUTS) as consumer:
         yield lambda: consumer.partitions(world.fresh("unheard"), timeout_ms)
 
 
@@ -121,20 +133,20 @@ async def partitions(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Consumer.next_batch")
 async def next_batch(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, TOPIC, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, TOPIC, **SHORT_TIMEOUTS) as consumer:
         yield lambda: consumer.next_batch(timeout_ms)
 
 
 @trial("Consumer.next_batch", variant="while joining")
 async def next_batch_while_joining(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     group = world.fresh("trials-group")
-    async with Consumer(world.bootstrap, TOPIC, group=group, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, TOPIC, group=group, **SHORT_TIMEOUTS) as consumer:
         yield lambda: consumer.next_batch(timeout_ms)
 
 
 @trial("Consumer.records")
 async def records(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Consumer(world.bootstrap, TOPIC, **BRIEFLY) as consumer:
+    async with Consumer(world.bootstrap, TOPIC, **SHORT_TIMEOUTS) as consumer:
 
         async def call() -> None:
             async for _ in consumer.records(timeout_ms):
@@ -170,7 +182,7 @@ async def iterate(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 # --- in a KIP-848 group
 
-_MODERN: dict[str, Any] = {"group_protocol": "consumer", "start": "earliest", **BRIEFLY}
+_MODERN: dict[str, Any] = {"group_protocol": "consumer", "start": "earliest", **SHORT_TIMEOUTS}
 
 
 @trial("Consumer.close", variant="KIP-848")

@@ -5,20 +5,20 @@ Records are posted inside the measured call, because earlier ones would be sent 
 
 from collections.abc import AsyncIterator
 
-from long_runs.sdk_trials.world import BRIEFLY, WRITTEN, Call, World, trial
+from long_runs.sdk_trials.world import SHORT_TIMEOUTS, WRITTEN, Call, World, trial
 from minikafka_client import Producer
 
 
 @trial("Producer.start")
 async def start(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **BRIEFLY)
+    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
     yield producer.start
     await producer.close()
 
 
 @trial("Producer.__aenter__")
 async def enter(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **BRIEFLY)
+    producer = Producer(world.bootstrap, connect_timeout_ms=timeout_ms, **SHORT_TIMEOUTS)
     yield producer.__aenter__
     await producer.close()
 
@@ -53,7 +53,9 @@ async def close(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.send", "Delivery.__await__")
 async def send(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, delivery_timeout_ms=timeout_ms, **BRIEFLY) as producer:
+    async with Producer(
+        world.bootstrap, delivery_timeout_ms=timeout_ms, **SHORT_TIMEOUTS
+    ) as producer:
         await producer.partitions(WRITTEN)
 
         async def call() -> object:
@@ -64,7 +66,9 @@ async def send(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Delivery.__await__", variant="of an unknown topic")
 async def send_to_unknown(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, delivery_timeout_ms=timeout_ms, **BRIEFLY) as producer:
+    async with Producer(
+        world.bootstrap, delivery_timeout_ms=timeout_ms, **SHORT_TIMEOUTS
+    ) as producer:
 
         async def call() -> object:
             return await producer.send(world.fresh("unheard"), b"x")
@@ -75,20 +79,22 @@ async def send_to_unknown(world: World, timeout_ms: float) -> AsyncIterator[Call
 @trial("Producer.send_many")
 async def send_many(world: World, timeout_ms: float) -> AsyncIterator[Call]:
     async with Producer(
-        world.bootstrap, batch_bytes=1000, buffer_bytes=10_000, **BRIEFLY
+        world.bootstrap, batch_bytes=1000, buffer_bytes=10_000, **SHORT_TIMEOUTS
     ) as producer:
         yield lambda: producer.send_many(WRITTEN, [b"x" * 100] * 1000, timeout_ms=timeout_ms)
 
 
 @trial("Producer.send_many", variant="of an unknown topic")
 async def send_many_to_unknown(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, delivery_timeout_ms=timeout_ms, **BRIEFLY) as producer:
+    async with Producer(
+        world.bootstrap, delivery_timeout_ms=timeout_ms, **SHORT_TIMEOUTS
+    ) as producer:
         yield lambda: producer.send_many(world.fresh("unheard"), [b"x"] * 10)
 
 
 @trial("Producer.ready")
 async def ready(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, buffer_bytes=1000, **BRIEFLY) as producer:
+    async with Producer(world.bootstrap, buffer_bytes=1000, **SHORT_TIMEOUTS) as producer:
         await producer.partitions(WRITTEN)
 
         async def call() -> None:
@@ -100,7 +106,7 @@ async def ready(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.flush")
 async def flush(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, linger_ms=10_000, **BRIEFLY) as producer:
+    async with Producer(world.bootstrap, linger_ms=10_000, **SHORT_TIMEOUTS) as producer:
         await producer.partitions(WRITTEN)
 
         async def call() -> None:
@@ -113,5 +119,5 @@ async def flush(world: World, timeout_ms: float) -> AsyncIterator[Call]:
 
 @trial("Producer.partitions")
 async def partitions(world: World, timeout_ms: float) -> AsyncIterator[Call]:
-    async with Producer(world.bootstrap, **BRIEFLY) as producer:
+    async with Producer(world.bootstrap, **SHORT_TIMEOUTS) as producer:
         yield lambda: producer.partitions(world.fresh("unheard"), timeout_ms)

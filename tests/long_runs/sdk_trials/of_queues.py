@@ -5,13 +5,13 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from long_runs.sdk_trials.world import BRIEFLY, TOPIC, Call, World, trial
+from long_runs.sdk_trials.world import SHORT_TIMEOUTS, TOPIC, Call, World, trial
 from minikafka_client import ShareConsumer, ShareRecord, ShareService
 
 
 def worker(world: World, **options: Any) -> ShareConsumer:
     group = world.fresh("trials-queue")
-    return ShareConsumer(world.bootstrap, TOPIC, group=group, **(BRIEFLY | options))
+    return ShareConsumer(world.bootstrap, TOPIC, group=group, **(SHORT_TIMEOUTS | options))
 
 
 @asynccontextmanager

@@ -4,14 +4,14 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from long_runs.sdk_trials.world import BRIEFLY, TOPIC, WRITTEN, Call, World, trial
+from long_runs.sdk_trials.world import SHORT_TIMEOUTS, TOPIC, WRITTEN, Call, World, trial
 from minikafka_client import ConsumerRecord, Producer, Service
 
 
 @asynccontextmanager
 async def in_transaction(world: World) -> AsyncIterator[Producer]:
     name = world.fresh("trials-transaction")
-    async with Producer(world.bootstrap, transactional_id=name, **BRIEFLY) as producer:
+    async with Producer(world.bootstrap, transactional_id=name, **SHORT_TIMEOUTS) as producer:
         await producer.begin_transaction()
         await producer.send(WRITTEN, b"x")
         yield producer

@@ -20,8 +20,8 @@ WRITTEN = "trials-written"
 GROUP = "trials-done"
 PARTITIONS = 3
 RECORDS = 30
-PLACE = TopicPartition(TOPIC, 0)
-BRIEFLY: dict[str, Any] = {"close_timeout_ms": 50, "retry_backoff_ms": 20}
+FIRST_PARTITION = TopicPartition(TOPIC, 0)
+SHORT_TIMEOUTS: dict[str, Any] = {"close_timeout_ms": 50, "retry_backoff_ms": 20}
 """Short timeouts for clients that a trial closes after the measurement."""
 
 
@@ -47,7 +47,7 @@ class World:
             for number in range(RECORDS):
                 producer.post(TOPIC, b"%d" % number, partition=number % PARTITIONS)
             await producer.flush()
-            await admin.alter_group_offsets(GROUP, {PLACE: 1})
+            await admin.alter_group_offsets(GROUP, {FIRST_PARTITION: 1})
 
     @asynccontextmanager
     async def member(self, **options: Any) -> AsyncIterator[Consumer]:
@@ -59,7 +59,7 @@ class World:
             start="earliest",
             session_timeout_ms=6_000,
             heartbeat_interval_ms=500,
-            **(BRIEFLY | options),
+            **(SHORT_TIMEOUTS | options),
         )
         async with consumer:
             assert await consumer.next_batch(timeout_ms=20_000) is not None

@@ -8,7 +8,7 @@ from harness.broker import Software
 from harness.java_programs import ToolHost
 
 from long_runs.tool_comparison.recorded import differences, write
-from long_runs.tool_comparison.story import tell
+from long_runs.tool_comparison.scenario import run_scenario
 
 
 def say(text: str) -> None:
@@ -17,15 +17,15 @@ def say(text: str) -> None:
 
 def main(arguments: list[str]) -> int:
     with tempfile.TemporaryDirectory() as scratch, ToolHost() as tools:
-        theirs = tell(Software.APACHE, Path(scratch, "kafka"), tools)
+        theirs = run_scenario(Software.APACHE, Path(scratch, "kafka"), tools)
         if "--record" in arguments:
             write(theirs)
-        ours = tell(Software.MINIKAFKA, Path(scratch, "minikafka"), tools)
+        ours = run_scenario(Software.MINIKAFKA, Path(scratch, "minikafka"), tools)
     found, reasons = differences(theirs, ours)
     say(f"{len(ours)} commands")
     for reason in sorted(reasons):
         say(f"not compared: {reason}")
-    say("\n".join(found) if found else "no other difference")
+    say("\n".join(found) if found else "There are no other differences.")
     return 1 if found else 0
 
 

@@ -7,7 +7,7 @@ _MEANT = [
     (
         "kafka-configs",
         r"queued\.max\.request\.bytes=",
-        "memory is bounded unless somebody says otherwise",
+        "minikafka limits the memory for queued requests by default",
     ),
 ]
 

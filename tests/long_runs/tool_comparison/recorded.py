@@ -6,7 +6,7 @@ from difflib import unified_diff
 from pathlib import Path
 
 from long_runs.tool_comparison.known import without_known
-from long_runs.tool_comparison.story import Answer
+from long_runs.tool_comparison.scenario import Answer
 
 FILE = Path(__file__).with_name("recorded.json.gz")
 

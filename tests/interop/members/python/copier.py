@@ -59,7 +59,9 @@ class Copier:
         for each in batch:
             self.producer.produce(self.output, each.value().upper(), partition=each.partition())
         following = {each.partition(): each.offset() + 1 for each in batch}
-        offsets = [TopicPartition(self.topic, *place) for place in following.items()]
+        offsets = [
+            TopicPartition(self.topic, *topic_partition) for topic_partition in following.items()
+        ]
         group = self.consumer.consumer_group_metadata()
         retried(self.producer.send_offsets_to_transaction, offsets, group)
 
@@ -67,8 +69,8 @@ class Copier:
         """Abort the transaction, and seek back to read its input again."""
         retried(self.producer.abort_transaction)
         first = {each.partition(): each.offset() for each in reversed(batch)}
-        for place in first.items():
-            self.consumer.seek(TopicPartition(self.topic, *place))
+        for topic_partition in first.items():
+            self.consumer.seek(TopicPartition(self.topic, *topic_partition))
 
 
 if __name__ == "__main__":

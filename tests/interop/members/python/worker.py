@@ -13,7 +13,7 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def judge(value: bytes, count: int, since: int) -> str:
+def choose_acknowledgement(value: bytes, count: int, since: int) -> str:
     job = value.decode()
     verdict = "reject" if job.endswith("9") else "accept"
     if job.endswith("7") and count == 1:
@@ -40,10 +40,14 @@ def run_confluent(given: dict[str, str], commands: Commands) -> None:
                 since = began
                 continue
             for record in records:
-                verdict = judge(record.value(), record.delivery_count(), since)
+                verdict = choose_acknowledgement(record.value(), record.delivery_count(), since)
                 consumer.acknowledge(record, AcknowledgeType[verdict.upper()])
             results = consumer.commit_sync()
-            taken = {place.partition for place, error in results.items() if error is None}
+            taken = {
+                topic_partition.partition
+                for topic_partition, error in results.items()
+                if error is None
+            }
             if taken >= {record.partition() for record in records}:
                 say("committed", at=now_ms())
             else:
@@ -63,7 +67,9 @@ async def run_sdk(given: dict[str, str], commands: Commands) -> None:
                 since = began
                 continue
             for record in records:
-                getattr(consumer, judge(record.value, record.delivery_count, since))(record)
+                getattr(
+                    consumer, choose_acknowledgement(record.value, record.delivery_count, since)
+                )(record)
             try:
                 await consumer.commit()
                 say("committed", at=now_ms())

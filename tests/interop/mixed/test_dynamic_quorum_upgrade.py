@@ -25,7 +25,7 @@ def test_static_quorum_is_upgraded_and_its_voters_are_changed(
     with RunningCluster(tmp_path, software=kinds, first_id=1) as cluster:
         upgrade = ("upgrade", "--feature", "kraft.version=1")
         # Apache Kafka's voters report to the leader two seconds after they start.
-        cluster.until("records", lambda: run(cluster, "kafka-features", *upgrade))
+        cluster.until("the upgrade", lambda: run(cluster, "kafka-features", *upgrade))
         cluster.until("the directory ids", lambda: set(directories(cluster)) == {1, 2, 3})
         leader = cluster.controller()
         leader.kill()
@@ -47,7 +47,7 @@ def test_static_quorum_is_upgraded_and_its_voters_are_changed(
             done = run(cluster, "kafka-metadata-quorum", *add)
             return done or gone.node_id in directories(cluster)
 
-        cluster.until("it voting again", votes_again)
+        cluster.until("the voter's addition", votes_again)
         assert directories(cluster)[gone.node_id] == directory
 
 

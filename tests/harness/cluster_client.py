@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from harness.broker import BrokerDied
-from harness.cluster_node import ANSWER_S, Node
+from harness.cluster_node import RESPONSE_TIMEOUT_S, Node
 from harness.waiting import wait_until
 from harness.wire import SOCKET_TIMEOUT_S
 from minikafka.protocol.errors import ErrorCode
@@ -43,7 +43,7 @@ _EARLIEST = -2
 Found = TypeVar("Found")
 
 
-class AskedCluster:
+class ClusterClient:
     """The nodes of a cluster, with methods that send a request to any node that responds."""
 
     def __init__(self, nodes: Iterable[Node]) -> None:
@@ -61,7 +61,7 @@ class AskedCluster:
         return [node.node_id for node in self.nodes]
 
     def living(self) -> list[Node]:
-        return [node for node in self.nodes if node.answers]
+        return [node for node in self.nodes if node.is_running]
 
     def others(self, *excluded: Node) -> list[Node]:
         return [node for node in self.nodes if node not in excluded]
@@ -79,7 +79,7 @@ class AskedCluster:
         # A request such as DeleteTopics must not be repeated while a node is still working on it.
         working_s = getattr(message, "timeout_ms", 0) / 1000
         # The first pass skips a node that hangs. The second pass allows for a busy machine.
-        for timeout_s in (ANSWER_S, SOCKET_TIMEOUT_S):
+        for timeout_s in (RESPONSE_TIMEOUT_S, SOCKET_TIMEOUT_S):
             slow = []
             for node in nodes:
                 try:
@@ -108,19 +108,13 @@ class AskedCluster:
 
         found = wait_until(
             probe_running_nodes,
-            what=lambda: f"{what}\n{self._log_tails()}\n",
+            what=lambda: f"{what}\n{_log_tails(self)}\n",
             timeout_s=timeout_s,
             interval_s=0.01,
             tolerate=OSError,
         )
         assert found is not None
         return found
-
-    def _log_tails(self) -> str:
-        return "\n".join(
-            f"-- node {node.node_id} ({node.software.value})\n{node.output_tail(15)}"
-            for node in self.nodes
-        )
 
     def metadata(self, *topics: str, among: Iterable[Node] | None = None) -> Any:
         wanted = [MetadataRequestTopic(name=name) for name in topics]
@@ -163,7 +157,7 @@ class AskedCluster:
             if found is None or found.leader_id < 0:
                 return None
             node = self[found.leader_id]
-            return node if node.answers else None
+            return node if node.is_running else None
 
         return self.until("an active controller", leading)
 
@@ -194,71 +188,17 @@ class AskedCluster:
 
         self.until(f"{sorted(wanted)} to be unfenced", listed, timeout_s)
 
-    def wait_for_partitions(
-        self,
-        what: str,
-        topics: Sequence[str],
-        accept: Callable[[Any], object],
-        timeout_s: float = CLUSTER_TIMEOUT_S,
-    ) -> None:
-        """Wait until `accept` is true for all partitions of `topics` on every running broker.
-
-        Each broker applies the metadata at its own pace, so asking one of them is not enough.
-        """
-
-        def is_accepted_on(node: Node) -> bool:
-            described = self.metadata(*topics, among=[node]).topics
-            return all(
-                not topic.error_code and topic.partitions and all(map(accept, topic.partitions))
-                for topic in described
-            )
-
-        def is_accepted_everywhere() -> bool:
-            listed = {broker.node_id for broker in self.metadata().brokers}
-            brokers = [node for node in self.living() if node.node_id in listed]
-            return bool(brokers) and all(map(is_accepted_on, brokers))
-
-        self.until(what, is_accepted_everywhere, timeout_s)
-
     def wait_in_sync(
         self, *topics: str, count: int = 3, timeout_s: float = CLUSTER_TIMEOUT_S
     ) -> None:
         """Wait until all partitions of the topics have a leader and `count` replicas in the ISR."""
-        self.wait_for_partitions(
+        wait_for_partitions(
+            self,
             f"{count} replicas of {topics} in sync",
             topics,
             lambda each: each.leader_id >= 0 and len(each.isr_nodes) == count,
             timeout_s,
         )
-
-    def wait_for_preferred_leaders(self, topic: str) -> None:
-        self.wait_for_partitions(
-            f"the preferred leaders of {topic}",
-            [topic],
-            lambda each: each.leader_id == each.replica_nodes[0],
-        )
-
-    def wait_for_leaders_to_serve(self, topic: str) -> None:
-        """Wait until the leader of each partition serves it, which can lag behind the metadata."""
-
-        def serves(node: Node, partitions: list[Any]) -> bool:
-            led = [
-                ListOffsetsPartition(partition_index=each.partition_index, timestamp=_EARLIEST)
-                for each in partitions
-                if each.leader_id == node.node_id
-            ]
-            topics = [ListOffsetsTopic(name=topic, partitions=led)]
-            response = self.ask(ListOffsetsRequest(replica_id=-1, topics=topics), 7, [node])
-            return not any(each.error_code for each in response.topics[0].partitions)
-
-        def all_serve() -> bool:
-            partitions = self.metadata(topic).topics[0].partitions
-            leaders = {each.leader_id for each in partitions}
-            return min(leaders, default=-1) >= 0 and all(
-                serves(self[leader], partitions) for leader in leaders
-            )
-
-        self.until(f"the leaders of {topic} to serve", all_serve)
 
     # -- changing the cluster
 
@@ -298,10 +238,76 @@ class AskedCluster:
         self.until(f"{name} to be created", created)
         count = len(assignment[0]) if assignment else replicas
         self.wait_in_sync(name, count=count)
-        self.wait_for_leaders_to_serve(name)
+        wait_for_leaders_to_serve(self, name)
 
     def elect_preferred(self, topic: str, partitions: int) -> None:
         """Request a preferred leader election for each partition of the topic."""
-        places = TopicPartitions(topic=topic, partitions=list(range(partitions)))
-        request = ElectLeadersRequest(election_type=0, topic_partitions=[places], timeout_ms=10_000)
+        wanted = TopicPartitions(topic=topic, partitions=list(range(partitions)))
+        request = ElectLeadersRequest(election_type=0, topic_partitions=[wanted], timeout_ms=10_000)
         self.until("an election", lambda: self.ask(request, 2).error_code == ErrorCode.NONE)
+
+
+def wait_for_partitions(
+    cluster: ClusterClient,
+    what: str,
+    topics: Sequence[str],
+    accept: Callable[[Any], object],
+    timeout_s: float = CLUSTER_TIMEOUT_S,
+) -> None:
+    """Wait until `accept` is true for all partitions of `topics` on every running broker.
+
+    Each broker applies the metadata at its own pace, so asking one of them is not enough.
+    """
+
+    def is_accepted_on(node: Node) -> bool:
+        described = cluster.metadata(*topics, among=[node]).topics
+        return all(
+            not topic.error_code and topic.partitions and all(map(accept, topic.partitions))
+            for topic in described
+        )
+
+    def is_accepted_everywhere() -> bool:
+        listed = {broker.node_id for broker in cluster.metadata().brokers}
+        brokers = [node for node in cluster.living() if node.node_id in listed]
+        return bool(brokers) and all(map(is_accepted_on, brokers))
+
+    cluster.until(what, is_accepted_everywhere, timeout_s)
+
+
+def wait_for_preferred_leaders(cluster: ClusterClient, topic: str) -> None:
+    wait_for_partitions(
+        cluster,
+        f"the preferred leaders of {topic}",
+        [topic],
+        lambda each: each.leader_id == each.replica_nodes[0],
+    )
+
+
+def wait_for_leaders_to_serve(cluster: ClusterClient, topic: str) -> None:
+    """Wait until the leader of each partition serves it, which can lag behind the metadata."""
+
+    def serves(node: Node, partitions: list[Any]) -> bool:
+        led = [
+            ListOffsetsPartition(partition_index=each.partition_index, timestamp=_EARLIEST)
+            for each in partitions
+            if each.leader_id == node.node_id
+        ]
+        topics = [ListOffsetsTopic(name=topic, partitions=led)]
+        response = cluster.ask(ListOffsetsRequest(replica_id=-1, topics=topics), 7, [node])
+        return not any(each.error_code for each in response.topics[0].partitions)
+
+    def all_serve() -> bool:
+        partitions = cluster.metadata(topic).topics[0].partitions
+        leaders = {each.leader_id for each in partitions}
+        return min(leaders, default=-1) >= 0 and all(
+            serves(cluster[leader], partitions) for leader in leaders
+        )
+
+    cluster.until(f"the leaders of {topic} to serve", all_serve)
+
+
+def _log_tails(cluster: ClusterClient) -> str:
+    return "\n".join(
+        f"-- node {node.node_id} ({node.software.value})\n{node.output_tail(15)}"
+        for node in cluster.nodes
+    )

@@ -41,7 +41,7 @@ class Answer(NamedTuple):
     lines: list[str]
 
 
-class Story:
+class Scenario:
     """Runs the scenario on one cluster, and collects the output of each command in `answers`."""
 
     def __init__(self, cluster: RunningCluster, tools: ToolHost, directory: Path) -> None:
@@ -52,7 +52,7 @@ class Story:
         for name, document in commands.DOCUMENTS.items():
             self._path(name).write_text(json.dumps(document))
 
-    def tell(self) -> None:
+    def run_scenario(self) -> None:
         """Run all phases of the scenario."""
         cluster = self._cluster
         cluster.create_topic("led", assignment=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
@@ -93,11 +93,11 @@ class Story:
 
     def _commit(self, group: str) -> None:
         """Commit offsets without joining the group, as a consumer with manual assignment does."""
-        places = [
+        partitions = [
             OffsetCommitRequestPartition(partition_index=index, committed_offset=2)
             for index in range(3)
         ]
-        topic = OffsetCommitRequestTopic(name="led", partitions=places)
+        topic = OffsetCommitRequestTopic(name="led", partitions=partitions)
 
         def committed() -> bool:
             request = OffsetCommitRequest(
@@ -148,7 +148,7 @@ class Story:
             return True
 
         self._cluster.until("a change", altered)
-        self._cluster.until("all to know of it", known)
+        self._cluster.until("all nodes to apply the change", known)
 
     def _addressed(self, tool: str, arguments: list[str]) -> list[str]:
         asked = self._cluster[1]
@@ -170,12 +170,12 @@ class Story:
         return self._directory / f"{name}.json"
 
 
-def tell(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
+def run_scenario(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
     """Run the scenario on a new three-node cluster, in which retention does not run meanwhile."""
     directory.mkdir()
     settings = {"log.retention.check.interval.ms": "3600000"}
     with RunningCluster(directory, settings=settings, software=software, first_id=1) as cluster:
-        story = Story(cluster, tools, directory)
-        story.tell()
+        scenario = Scenario(cluster, tools, directory)
+        scenario.run_scenario()
         cluster.assert_alive()
-    return story.answers
+    return scenario.answers

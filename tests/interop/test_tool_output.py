@@ -8,11 +8,11 @@ from pathlib import Path
 from harness.broker import target
 from harness.java_programs import ToolHost
 from long_runs.tool_comparison.recorded import differences, read
-from long_runs.tool_comparison.story import tell
+from long_runs.tool_comparison.scenario import run_scenario
 
 
 def test_tools_print_the_same_as_for_kafka(tmp_path: Path) -> None:
     with ToolHost() as tools:
-        ours = tell(target(), tmp_path / "cluster", tools)
+        ours = run_scenario(target(), tmp_path / "cluster", tools)
     found, _ = differences(read(), ours)
     assert not found, "\n".join(found)

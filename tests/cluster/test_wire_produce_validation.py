@@ -138,7 +138,7 @@ def test_batch_is_rejected_before_the_log_is_accessed(topic: Topic, case: str) -
 
 def test_null_records_are_rejected(topic: Topic) -> None:
     if target() is Software.APACHE:
-        pytest.skip("Kafka's handler dies of it and the client waits for ever")
+        pytest.skip("Kafka's request handler fails on null records and never responds")
     assert topic.produce(None).error_code == ErrorCode.INVALID_RECORD
     assert topic.produce(None, acks=1).error_code == ErrorCode.INVALID_RECORD
     assert topic.produce(ONE).base_offset == 10

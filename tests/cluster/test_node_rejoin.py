@@ -4,6 +4,7 @@ import shutil
 from pathlib import Path
 
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_leaders_to_serve, wait_for_preferred_leaders
 from harness.peer import Topic, batch_of
 
 from minikafka.protocol.errors import ErrorCode
@@ -21,7 +22,7 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             assert Topic(peer, "alone").produce(batch_of(b"x")).error_code == ErrorCode.NONE
         wiped = cluster[3]
         wiped.kill()
-        cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
+        cluster.until("the failover", lambda: cluster.partition("events").leader_id == 2)
         shutil.rmtree(wiped.log_dir)
         wiped.format_for(cluster.cluster_id, None)
         cluster.start()
@@ -30,19 +31,19 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             "no replica offline", lambda: not cluster.partition("events").offline_replicas
         )
         cluster.elect_preferred("events", 1)
-        cluster.wait_for_preferred_leaders("events")
-        cluster.wait_for_leaders_to_serve("events")
+        wait_for_preferred_leaders(cluster, "events")
+        wait_for_leaders_to_serve(cluster, "events")
         with wiped.peer(30) as peer:
             assert Topic(peer, "events").produce(batch_of(b"y")).base_offset == 1
             # The records that only this node had are lost. Apache Kafka silently restarts the
             # partition empty, whereas minikafka waits for an unclean election.
-            places = TopicPartitions(topic="alone", partitions=[0])
+            partitions = TopicPartitions(topic="alone", partitions=[0])
             request = ElectLeadersRequest(
-                election_type=1, topic_partitions=[places], timeout_ms=10_000
+                election_type=1, topic_partitions=[partitions], timeout_ms=10_000
             )
             assert cluster.ask(request, 2).error_code == ErrorCode.NONE
-            cluster.wait_for_preferred_leaders("alone")
-            cluster.wait_for_leaders_to_serve("alone")
+            wait_for_preferred_leaders(cluster, "alone")
+            wait_for_leaders_to_serve(cluster, "alone")
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
 
 
@@ -52,7 +53,7 @@ def test_topic_deleted_while_a_node_was_down_becomes_a_stray(tmp_path: Path) -> 
         cluster.create_topic("events", assignment=[[3, 2]])
         late = cluster[3]
         late.kill()
-        cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
+        cluster.until("the failover", lambda: cluster.partition("events").leader_id == 2)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name="events")], timeout_ms=30_000)
         assert cluster.ask(request, 6).responses[0].error_code == ErrorCode.NONE
         cluster.start()

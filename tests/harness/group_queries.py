@@ -101,7 +101,9 @@ def generation(wire: Wire, group: str) -> int:
         code = _heartbeat(wire, group, candidate, member)
         if code in (ErrorCode.NONE, ErrorCode.REBALANCE_IN_PROGRESS):
             return candidate
-        assert code == ErrorCode.ILLEGAL_GENERATION, f"Heartbeat of {member} answers {code}"
+        assert code == ErrorCode.ILLEGAL_GENERATION, (
+            f"the heartbeat of {member} returned error {code}"
+        )
     raise AssertionError(f"{group} is in none of the generations {_GENERATIONS}")
 
 

@@ -12,7 +12,7 @@ import pytest
 from harness import apache
 from harness.broker import RunningBroker, Software
 from harness.clients import CODECS
-from harness.contents import Shown, Written, commit, committed, produce, read
+from harness.contents import ConsumedRecord, Written, commit, committed, produce, read
 from harness.java import dump_log
 from harness.peer import Peer
 from harness.waiting import wait_until
@@ -132,7 +132,7 @@ class Contents:
             reads["with what was aborted"] = pool.submit(
                 read, bootstrap, "transactions", committed=False
             )
-        self.topics: dict[str, list[Shown]] = {
+        self.topics: dict[str, list[ConsumedRecord]] = {
             name: sorted(each.result()) for name, each in reads.items()
         }
         # Only the latest value of each key is compared, because the cleaner may remove the others.

@@ -21,7 +21,7 @@ from harness.peer import Peer, framed
 from harness.wire import API_VERSIONS, AnswerError
 
 from long_runs.robustness.mutation import Mutator
-from long_runs.robustness.values import Imagination
+from long_runs.robustness.values import RequestGenerator
 from minikafka.protocol.apis import (
     ApiKey,
     request_class,
@@ -41,29 +41,29 @@ from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Struct
 
 VECTORS = Path(__file__).parents[2] / "conformance" / "vectors" / "kafka-4.3.jsonl.gz"
-VOLLEY = 16
+PIPELINE_DEPTH = 16
 SILENCE_S = 2.0
 SENTINEL = -77
 TOPICS = 4
 PARTITIONS_MAX = 200
 BAD_PREFIX_SHARE = 0.04
-SOUND_SHARE = 0.35
+WELL_FORMED_SHARE = 0.35
 # For these APIs, Kafka closes the connection if an enum field has an unknown value.
 MAY_CLOSE = (ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS)
 
 
-class Shot:
-    """A request to send. `data` has no size prefix, and `is_sound` means that it is well-formed."""
+class FuzzRequest:
+    """A request to send. `data` holds its bytes without the size prefix."""
 
-    __slots__ = ("correlation_id", "data", "is_sound", "tries")
+    __slots__ = ("correlation_id", "data", "is_well_formed", "tries")
 
-    def __init__(self, data: bytes, correlation_id: int, *, is_sound: bool) -> None:
+    def __init__(self, data: bytes, correlation_id: int, *, is_well_formed: bool) -> None:
         stamped = bytearray(data)
         if len(stamped) >= 8:
             struct.pack_into(">i", stamped, 4, correlation_id)
         self.data = bytes(stamped)
         self.correlation_id = correlation_id
-        self.is_sound = is_sound
+        self.is_well_formed = is_well_formed
         self.tries = 0
 
     @property
@@ -79,17 +79,19 @@ class Shot:
 
     @property
     def must_be_answered(self) -> bool:
-        return self.is_sound and not self.may_go_unanswered and self.api[0] not in MAY_CLOSE
+        return self.is_well_formed and not self.may_go_unanswered and self.api[0] not in MAY_CLOSE
 
     def __str__(self) -> str:
-        return f"{self.api} {'sound' if self.is_sound else 'damaged'} {self.data.hex()}"
+        return (
+            f"{self.api} {'well-formed' if self.is_well_formed else 'corrupted'} {self.data.hex()}"
+        )
 
 
 class BadAnswerError(AssertionError):
     """The broker sent an invalid response, or closed a connection when it had to respond."""
 
 
-class Storm:
+class Fuzzer:
     """Sends generated requests to one broker, and counts the results in `outcomes`."""
 
     def __init__(self, broker: RunningBroker, seed: int) -> None:
@@ -103,7 +105,7 @@ class Storm:
         self._peer: Peer | None = None
         with Peer(broker.host, broker.port) as peer:
             self.served = peer.api_versions()
-        self._imagination = Imagination(self.source, self._topics)
+        self._generator = RequestGenerator(self.source, self._topics)
         self._vectors = list(self._vector_payloads())
         self._mutator = Mutator(self.source, self._vectors)
 
@@ -120,34 +122,38 @@ class Storm:
                     key, version = vector["apiKey"], vector["version"]
                     yield _header(key, version) + bytes.fromhex(vector["hex"])
 
-    def _sound(self) -> bytes:
+    def _well_formed_payload(self) -> bytes:
         key = ApiKey(self.source.choice(sorted(self.served)))
         low, high = self.served[key]
         version = self.source.randint(max(low, valid_versions(key)[0]), high)
-        return _header(key, version) + encode(self._imagination.request(key, version), version)
+        return _header(key, version) + encode(self._generator.request(key, version), version)
 
-    def _shot(self) -> Shot:
+    def _next_request(self) -> FuzzRequest:
         self._correlation_id += 1
         lot = self.source.random()
-        if lot < SOUND_SHARE:
-            return Shot(self._sound(), self._correlation_id, is_sound=True)
-        payload = self._sound() if lot < 0.7 else self.source.choice(self._vectors)
-        shot = Shot(self._mutator.damaged(payload), self._correlation_id, is_sound=False)
-        return shot if not _is_costly(shot) else self._shot()
+        if lot < WELL_FORMED_SHARE:
+            return FuzzRequest(
+                self._well_formed_payload(), self._correlation_id, is_well_formed=True
+            )
+        payload = self._well_formed_payload() if lot < 0.7 else self.source.choice(self._vectors)
+        shot = FuzzRequest(
+            self._mutator.damaged(payload), self._correlation_id, is_well_formed=False
+        )
+        return shot if not _is_costly(shot) else self._next_request()
 
     # --- sending
 
     def run(self, count: int) -> None:
         """Send `count` requests and validate the responses. Raises BadAnswerError."""
-        waiting: list[Shot] = []
+        waiting: list[FuzzRequest] = []
         while count > 0 or waiting:
             if count > 0 and self.source.random() < BAD_PREFIX_SHARE:
-                self._bad_prefix(self._shot().data)
+                self._bad_prefix(self._next_request().data)
                 count -= 1
-            while count > 0 and len(waiting) < VOLLEY:
-                waiting.append(self._shot())
+            while count > 0 and len(waiting) < PIPELINE_DEPTH:
+                waiting.append(self._next_request())
                 count -= 1
-            waiting = self._volley(waiting)
+            waiting = self._send_pipelined(waiting)
 
     def renew_topics(self) -> None:
         """Delete all topics, and create new ones for the requests to refer to."""
@@ -202,9 +208,11 @@ class Storm:
             except ConnectionError:
                 pass
             except TimeoutError as error:
-                raise BadAnswerError(f"size {size}: the connection stays open") from error
+                raise BadAnswerError(
+                    f"the connection stayed open after size prefix {size}"
+                ) from error
 
-    def _volley(self, shots: list[Shot]) -> list[Shot]:
+    def _send_pipelined(self, shots: list[FuzzRequest]) -> list[FuzzRequest]:
         """Send the requests followed by a sentinel, and return those that must be sent again."""
         peer = self._connection()
         sentinel = framed(ApiVersionsRequest(), 0, correlation_id=SENTINEL)
@@ -221,29 +229,31 @@ class Storm:
                 left = self._match(left, correlation_id, answer)
         except TimeoutError:
             self._drop_connection()
-            self._still_there()
+            self._assert_broker_responds()
             self.outcomes["waits"] += 1
             return left[1:]
         except ConnectionError:
             self._drop_connection()
             return self._closed(left)
 
-    def _passed_over(self, shots: list[Shot]) -> None:
+    def _passed_over(self, shots: list[FuzzRequest]) -> None:
         for shot in shots:
             if not shot.may_go_unanswered:
-                raise BadAnswerError(f"never answered: {shot}")
+                raise BadAnswerError(f"the broker skipped the response to {shot}")
             self.outcomes["unanswered"] += 1
 
-    def _match(self, left: list[Shot], correlation_id: int, answer: bytes) -> list[Shot]:
+    def _match(
+        self, left: list[FuzzRequest], correlation_id: int, answer: bytes
+    ) -> list[FuzzRequest]:
         """Validate a response, and return the requests that still await theirs."""
         for position, shot in enumerate(left):
             if shot.correlation_id == correlation_id:
                 self._passed_over(left[:position])
-                self._judge(shot, answer)
+                self._validate(shot, answer)
                 return left[position + 1 :]
-        raise BadAnswerError(f"an answer to nothing we sent: {answer.hex()}")
+        raise BadAnswerError(f"a response has an unknown correlation id: {answer.hex()}")
 
-    def _closed(self, left: list[Shot]) -> list[Shot]:
+    def _closed(self, left: list[FuzzRequest]) -> list[FuzzRequest]:
         """Handle a closed connection, and return the requests that must be sent again.
 
         Either the first unanswered request caused the close, or its response was lost with the
@@ -255,32 +265,34 @@ class Storm:
         if blamed.must_be_answered:
             blamed.tries += 1
             if blamed.tries > 3:
-                raise BadAnswerError(f"closed by a well-formed request: {blamed}")
+                raise BadAnswerError(f"a well-formed request closed the connection: {blamed}")
             if blamed.tries > 1:
-                self._volley_alone(blamed)
+                self._send_alone(blamed)
                 return rest
             return left
         self.outcomes["closed"] += 1
         return rest
 
-    def _volley_alone(self, shot: Shot) -> None:
-        for again in self._volley([shot]):
-            self._volley_alone(again)
+    def _send_alone(self, shot: FuzzRequest) -> None:
+        for again in self._send_pipelined([shot]):
+            self._send_alone(again)
 
-    def _still_there(self) -> None:
+    def _assert_broker_responds(self) -> None:
         with Peer(self.broker.host, self.broker.port) as peer:
             peer.api_versions()
 
     # --- validating responses
 
-    def _judge(self, shot: Shot, answer: bytes) -> None:
+    def _validate(self, shot: FuzzRequest, answer: bytes) -> None:
         key, version = shot.api
         if key not in self.served:
-            raise BadAnswerError(f"an api that is not advertised was answered: {shot}")
+            raise BadAnswerError(
+                f"the broker responded to an API that it does not advertise: {shot}"
+            )
         low, high = self.served[key]
         if not low <= version <= high:
             if key != API_VERSIONS:
-                raise BadAnswerError(f"a version that is not advertised was answered: {shot}")
+                raise BadAnswerError(f"the broker responded to an unadvertised version: {shot}")
             version = 0
         start = 4 + response_header_version(key, version)
         try:
@@ -288,12 +300,12 @@ class Storm:
         except ProtocolError as error:
             raise BadAnswerError(f"{error} in {answer.hex()} to {shot}") from error
         if end != len(answer):
-            raise BadAnswerError(f"{len(answer) - end} bytes too many in the answer to {shot}")
+            raise BadAnswerError(f"{len(answer) - end} extra bytes in the response to {shot}")
         self.outcomes["answered"] += 1
         self.errors.update(_error_codes(response))
 
 
-def _is_costly(shot: Shot) -> bool:
+def _is_costly(shot: FuzzRequest) -> bool:
     """Return whether the request would unregister the broker or create very many partitions."""
     key, version = shot.api
     if key == ApiKey.UNREGISTER_BROKER:

@@ -22,7 +22,7 @@ async def acknowledge(cluster: SimulatedQuorum, count: int) -> None:
     """Write `count` values and wait until all are acknowledged."""
     wanted = len(cluster.acknowledged) + count
     cluster.write(count)
-    await cluster.until("all is acknowledged", lambda: len(cluster.acknowledged) == wanted)
+    await cluster.until("all acknowledgements", lambda: len(cluster.acknowledged) == wanted)
 
 
 def image_values(node: SimulatedNode) -> dict[str, str]:
@@ -75,8 +75,8 @@ def test_stopping_leader_hands_over_immediately() -> None:
         await acknowledge(cluster, 3)
         asked_at = cluster.loop.time()
         leader.stop()
-        await cluster.until("it has stopped", lambda: not leader.is_up)
-        assert cluster.leader() is not None, "it waits for its successor"
+        await cluster.until("the leader to stop", lambda: not leader.is_up)
+        assert cluster.leader() is not None, "the leader stopped before it had a successor"
         assert cluster.loop.time() - asked_at < 0.3
 
     simulate(1, scenario)
@@ -104,11 +104,11 @@ def test_isolated_leader_fails_pending_writes_and_rolls_back_its_controller() ->
 
         assert old.machine.process is not None
         old.machine.process.context.copy().run(process.scope.spawn, write(), "write")
-        await cluster.until("it has decided", lambda: "lost" in values(process.controller.image))
-        await cluster.until("who waits is told", lambda: told)
+        await cluster.until("the write", lambda: "lost" in values(process.controller.image))
+        await cluster.until("the write to fail", lambda: told)
         assert told == [ErrorCode.NOT_CONTROLLER]
         assert values(process.controller.image) == image_values(old) == image_values(others[0])
-        await cluster.until("another leads", lambda: cluster.leader() in others)
+        await cluster.until("a new leader", lambda: cluster.leader() in others)
         await acknowledge(cluster, 2)
         for other in others:
             network.heal(old.machine.name, other.machine.name)
@@ -138,7 +138,7 @@ def test_lagging_nodes_load_a_snapshot_and_publish_the_changes() -> None:
         log = leader.process.quorum._log
         assert away.quorum is not None
         await cluster.until(
-            "the log begins where they are not yet",
+            "the leader's log start to pass the lagging nodes",
             lambda: log.log_start_offset > away.process.quorum.image.offset,  # type: ignore[union-attr]  # it runs
         )
         cluster.deltas.clear()
