@@ -1,5 +1,6 @@
-// With role=copier the program is a consume-transform-produce service by franz-go: it writes each
-// record of `topic` in capitals to the same partition of `output`, until it is killed.
+// With role=copier, the program is a consume-transform-produce service that uses franz-go. It
+// writes each record of `topic` in upper case to the same partition of `output`, until it is
+// killed.
 //
 // `client` names its group and its transactional id. Every tenth transaction is aborted on purpose.
 package main
@@ -15,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// franz-go gives a request up when it picks the same dead broker twice in a row, and a session must
-// not go on after an error of End. Any other error ends the program.
+// franz-go abandons a request when it picks the same dead broker twice in a row, and a session must
+// not be used after End has failed. Any other error stops the program.
 func runCopier(given settings) {
 	for {
 		err := copyInSession(given)
@@ -37,7 +38,7 @@ func copyInSession(given settings) error {
 		kgo.FetchMaxWait(500*time.Millisecond),
 		kgo.DefaultProduceTopic(given["output"]),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		// Otherwise a broker that dies during a first request is taken for one that wants SASL.
+		// Otherwise the client assumes that a broker that dies during the first request requires SASL.
 		kgo.AlwaysRetryEOF(),
 	)
 	must(err)

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// franz is franz-go as it comes: cooperative-sticky, so what it has changes in steps.
+// franz uses the default assignor of franz-go, cooperative-sticky, so its assignment changes
+// incrementally.
 type franz struct {
 	client *kgo.Client
 	topic  string
@@ -56,7 +57,8 @@ func (f *franz) read() {
 			return
 		}
 		fetches.EachError(func(_ string, _ int32, err error) {
-			// A broker that restarts is retried by the library; only what it cannot mend is fatal.
+			// The library retries while a broker restarts. Only errors that it cannot recover from are
+			// fatal.
 			var session *kgo.ErrGroupSession
 			if !errors.As(err, &session) {
 				must(err)
@@ -88,7 +90,7 @@ func (f *franz) commit() error {
 	return f.client.CommitUncommittedOffsets(context.Background())
 }
 
-// leave does not tell the broker when there is an instance id: such a member is to return.
+// leave sends no LeaveGroup request for a static member, which is expected to return.
 func (f *franz) leave() {
 	f.client.Close()
 }

@@ -1,19 +1,20 @@
-// A member of a consumer group, as a process that can be told to leave and that can be killed.
+// A consumer group member that runs as a process, so that a test can make it leave or kill it.
 //
-// Arguments are key=value: library, bootstrap, topic, group, client, session_ms, heartbeat_ms and
-// optionally instance, isolation=read_committed and protocol=consumer (KIP-848, with which the broker
-// sets session and heartbeat). For a secured listener: security (its protocol), ca and certificate (PEM
-// files, the second with its key), mechanism, user and password (for OAUTHBEARER the token).
+// Arguments have the form key=value: library, bootstrap, topic, group, client, session_ms,
+// heartbeat_ms, and optionally instance, isolation=read_committed and protocol=consumer (KIP-848,
+// where the broker sets the session timeout and the heartbeat interval). A secured listener also
+// needs security (its protocol), ca and certificate (PEM files, the second including its key),
+// mechanism, user and password (the token, for OAUTHBEARER).
 //
-// It reads and says what happens, a line of JSON for each event:
+// The program consumes the topic and prints one line of JSON for each event:
 //
-//	{"event":"owns","partitions":[…]}                     all it has, whenever that was changed
+//	{"event":"owns","partitions":[…]}   the whole assignment, after each change
 //	{"event":"record","partition":…,"offset":…,"value":…}
-//	{"event":"committed"}                                 the answer to the command `commit`
-//	{"event":"refused","message":…}                       the other one, in a rebalance
-//	{"event":"left"}                                      the answer to the command `leave`
+//	{"event":"committed"}               the command `commit` succeeded
+//	{"event":"refused","message":…}     the command `commit` failed because of a rebalance
+//	{"event":"left"}                    the command `leave` finished
 //
-// Commands come as lines on standard input; its end means `leave`.
+// Each line of standard input is a command. The end of the input counts as `leave`.
 package main
 
 import (
@@ -35,7 +36,7 @@ func (s settings) duration(key string) time.Duration {
 	return time.Duration(milliseconds) * time.Millisecond
 }
 
-// member is what each library implements. It says `owns` and `record` by itself.
+// member is implemented for each library. The implementation prints `owns` and `record` events.
 type member interface {
 	commit() error
 	leave()

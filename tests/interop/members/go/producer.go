@@ -1,10 +1,10 @@
-// With role=producer the program is a transactional producer that does what it is told.
+// With role=producer, the program is a transactional producer that reads commands from its input.
 //
 // Arguments: library, bootstrap, topic, group and client, which is the transactional id. Commands:
 //
 //	begin
-//	send PARTITION VALUE   and wait for its acknowledgement
-//	offset OFFSET          of the group in partition 0, as part of the transaction
+//	send PARTITION VALUE   sends a record and waits for its acknowledgement
+//	offset OFFSET          commits the group's offset for partition 0 in the transaction
 //	commit
 //	abort
 //

@@ -9,8 +9,8 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// saramaMember is one ConsumerGroup of sarama's. Consume is called again after each rebalance; the
-// session of the present generation is what can be committed to.
+// saramaMember wraps a sarama ConsumerGroup. Consume is called again after each rebalance, and
+// offsets are committed through the session of the current generation.
 type saramaMember struct {
 	group   sarama.ConsumerGroup
 	topic   string
@@ -22,7 +22,7 @@ type saramaMember struct {
 
 func startSarama(given settings) member {
 	config := sarama.NewConfig()
-	// Below 2.3 there are no instance ids; the rest is left as it comes.
+	// Instance ids need version 2.3 or later. All other options keep their defaults.
 	config.Version = sarama.V2_8_0_0
 	config.ClientID = given["client"]
 	config.Consumer.Group.InstanceId = given["instance"]
@@ -47,7 +47,7 @@ func startSarama(given settings) member {
 func (s *saramaMember) consume(running context.Context) {
 	defer s.stopped.Done()
 	for running.Err() == nil {
-		// It returns at every rebalance, and with an error while there is no coordinator.
+		// Consume returns at every rebalance, and returns an error while there is no coordinator.
 		err := s.group.Consume(running, []string{s.topic}, s)
 		if errors.Is(err, sarama.ErrClosedConsumerGroup) {
 			return
@@ -91,7 +91,7 @@ func (s *saramaMember) commit() error {
 	return nil
 }
 
-// leave does not tell the broker when there is an instance id: such a member is to return.
+// leave sends no LeaveGroup request for a static member, which is expected to return.
 func (s *saramaMember) leave() {
 	s.stop()
 	s.stopped.Wait()

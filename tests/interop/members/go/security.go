@@ -68,7 +68,7 @@ func (t fixedToken) Token() (*sarama.AccessToken, error) {
 	return &sarama.AccessToken{Token: string(t)}, nil
 }
 
-// scramClient lends sarama, which only carries the messages of SCRAM, those of franz-go.
+// scramClient adapts the SCRAM implementation of franz-go for sarama, which has none.
 type scramClient struct {
 	mechanism sasl.Mechanism
 	session   sasl.Session

@@ -1,11 +1,12 @@
-// With role=worker the program works off the jobs in `topic` as a member of the share group `group`,
-// until a line comes on standard input. A job that ends with 7 is released at its first delivery, one
-// that ends with 9 is rejected, all others are accepted. Times are milliseconds since 1970.
+// With role=worker, the program processes the jobs in `topic` as a member of the share group
+// `group`, until it reads a line from standard input. It releases a job that ends in 7 on its first
+// delivery, rejects a job that ends in 9, and accepts all others. Times are milliseconds since
+// 1970.
 //
-//	{"event":"record","value":…,"count":…,"verdict":…,"since":…}   `since`: when the last poll began
-//	                                                               that found nothing
-//	{"event":"committed","at":…}      the broker has taken all verdicts since the last answer
-//	{"event":"refused","message":…}   the other answer: it may have taken any of them
+//	{"event":"record","value":…,"count":…,"verdict":…,"since":…}
+//	                                  `since` is the start of the last poll that returned nothing
+//	{"event":"committed","at":…}      the broker accepted all acknowledgements since the last commit
+//	{"event":"refused","message":…}   the commit failed, but the broker may have accepted some
 //	{"event":"left"}
 package main
 

@@ -15,10 +15,11 @@ import org.apache.kafka.server.metrics.ClientMetricsConfigs;
 import org.apache.kafka.storage.internals.log.LogConfig;
 
 /**
- * What Kafka says of settings, without a broker. First a line of JSON with every key of a broker, a
- * topic, a group and a subscription to client metrics. Then, for each line {"own": settings, "kind":
- * …, "key": …, "value": …} of standard input, texts or nulls: why a node is not started with that
- * value, and why a running one does not take it for itself or for all; of other kinds just why not.
+ * Reports how Kafka validates settings, without starting a broker. The first line of output is JSON
+ * with every key of a broker, a topic, a group and a client metrics subscription. Then, for each
+ * input line {"own": settings, "kind": …, "key": …, "value": …}, the program prints error messages
+ * or nulls. For a broker these say why a node refuses the value at startup, as a dynamic per-broker
+ * value and as a dynamic cluster default. For other kinds there is one message.
  */
 public class KafkaSettings {
     private interface Attempt {

@@ -21,8 +21,8 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * A member of a consumer group by Kafka's own client; arguments, events and commands are those of
- * go/main.go. Values hold no quotes.
+ * A consumer group member that uses Kafka's Java client. Its arguments, events and commands are
+ * those of go/main.go. Record values must not contain quotes.
  */
 final class Member {
     private final BlockingQueue<String> commands = new LinkedBlockingQueue<>();

@@ -5,7 +5,10 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.MemberToRemove;
 import org.apache.kafka.clients.admin.RemoveMembersFromConsumerGroupOptions;
 
-/** {@code BOOTSTRAP GROUP INSTANCE…}: takes static members out of their group, as no tool can. */
+/**
+ * {@code BOOTSTRAP GROUP INSTANCE…}: removes static members from their group, which none of Kafka's
+ * tools can do.
+ */
 final class RemoveMembers {
     private RemoveMembers() {
     }

@@ -10,9 +10,9 @@ import java.util.Arrays;
 import org.apache.kafka.common.utils.Exit;
 
 /**
- * Kafka's tools many times in one JVM: each line of standard input holds a class and its arguments,
- * separated by tabs; what it prints comes back, followed by a line with a form feed and the exit
- * code.
+ * Runs Kafka's tools repeatedly in one JVM. Each line of standard input holds a class and its
+ * arguments, separated by tabs. The program prints the tool's output, followed by a line with a
+ * form feed and the exit code.
  */
 final class ToolHost {
     private static int status;
@@ -57,7 +57,7 @@ final class ToolHost {
         }
     }
 
-    /** A process would be no more: what is said from here on nobody hears. */
+    /** Discards further output, because a real process would have exited by now. */
     private static void end(int code, String message) {
         if (!ended) {
             ended = true;

@@ -9,7 +9,7 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Kafka's own producer; arguments, events and commands are those of go/producer.go. */
+/** The producer of go/producer.go, implemented with Kafka's Java client. */
 final class TransactionalProducer {
     private final Map<String, String> given;
     private final KafkaProducer<String, String> producer;

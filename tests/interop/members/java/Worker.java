@@ -11,7 +11,10 @@ import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
-/** The worker of go/worker.go by Kafka's own client. Values hold no quotes. */
+/**
+ * The worker of go/worker.go, implemented with Kafka's Java client. Record values must not contain
+ * quotes.
+ */
 final class Worker {
     private Worker() {
     }

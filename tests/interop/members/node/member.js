@@ -1,6 +1,6 @@
-// A member of a consumer group by kafkajs; arguments, events and commands are those of go/main.go.
+// The consumer group member of go/main.go, implemented with kafkajs.
 //
-// kafkajs knows no group.instance.id, so its members are never static.
+// kafkajs does not support group.instance.id, so its members are never static.
 "use strict";
 
 const readline = require("node:readline");
@@ -14,7 +14,7 @@ const consumer = kafka.consumer({
   maxWaitTimeInMs: 200,
 });
 
-// Read, not yet committed: partition to the next offset.
+// The next offset of each partition that has been read but not yet committed.
 const positions = new Map();
 
 async function commit() {

@@ -1,4 +1,4 @@
-// A transactional producer by kafkajs; arguments, events and commands are those of go/producer.go.
+// The transactional producer of go/producer.go, implemented with kafkajs.
 "use strict";
 
 const readline = require("node:readline");

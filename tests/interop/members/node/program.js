@@ -1,4 +1,4 @@
-// What the programs by kafkajs share: their arguments, their events and the client.
+// Argument parsing, event output and client setup shared by the kafkajs programs.
 "use strict";
 
 const { readFileSync } = require("node:fs");
@@ -33,7 +33,7 @@ const kafka = new Kafka({
     oauthBearerProvider: async () => ({ value: given.password }),
   },
   logLevel: logLevel.NOTHING,
-  // Without them a broker that restarts ends the consumer after five attempts.
+  // Without more retries, the consumer stops after five attempts while a broker restarts.
   retry: { retries: 100, maxRetryTime: 1000 },
 });
 

@@ -27,7 +27,7 @@ final class WordCount {
         settings.put("processing.guarantee", "exactly_once_v2");
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
-        // Without the cache no count is skipped, so a lost word cannot hide behind a doubled one.
+        // Without the cache every count is emitted, so a duplicated word cannot hide a lost one.
         settings.put("statestore.cache.max.bytes", 0);
 
         StreamsBuilder builder = new StreamsBuilder();
