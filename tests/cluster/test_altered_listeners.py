@@ -1,6 +1,6 @@
 """A listener that was added to a running broker still exists after a restart."""
 
-from harness.broker import Listener, RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port, listener_settings
 
 from minikafka_client import Admin, ResourceType
 
@@ -9,7 +9,7 @@ async def test_added_listener_survives_a_restart(own_broker: RunningBroker) -> N
     port, moved = free_port(), free_port()
     async with Admin(own_broker.bootstrap) as admin:
         for new in (port, moved):
-            settings = own_broker.listener_settings(Listener("NEW", new))
+            settings = listener_settings(own_broker, Listener("NEW", new))
             changes = {
                 key: settings[key] for key in ("listeners", "listener.security.protocol.map")
             }

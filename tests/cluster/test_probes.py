@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from harness.broker import PROJECT, RunningBroker, free_port
+from harness.broker import PROJECT, RunningBroker, free_port, listener_settings
 from harness.cluster import RunningCluster
 from harness.metrics import Samples, get
 from harness.waiting import wait_until
@@ -91,8 +91,8 @@ def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
     at = {node: f"127.0.0.1:{free_port()}" for node in cluster.nodes}
     of_role = {
         combined: {},
-        controller: controller.listener_settings(roles="controller"),
-        broker: broker.listener_settings(roles="broker"),
+        controller: listener_settings(controller, roles="controller"),
+        broker: listener_settings(broker, roles="broker"),
     }
     shared = {"controller.quorum.voters": f"{combined.as_voter},{controller.as_voter}"}
     for node, own in of_role.items():

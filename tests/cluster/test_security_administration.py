@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from harness.broker import PROJECT, Listener, RunningBroker, free_port
+from harness.broker import PROJECT, Listener, RunningBroker, free_port, listener_settings
 from harness.documents import load_examples
 from harness.waiting import TIMEOUT_S, eventually, wait_until
 
@@ -78,7 +78,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     prefix = "listener.name.sasl_plaintext"
     broker.configure(
         {
-            **broker.listener_settings(Listener("SASL_PLAINTEXT", port, "SASL_PLAINTEXT")),
+            **listener_settings(broker, Listener("SASL_PLAINTEXT", port, "SASL_PLAINTEXT")),
             "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
             f"{prefix}.plain.sasl.jaas.config": f'{plain} required user_root="secret";',
             f"{prefix}.scram-sha-256.sasl.jaas.config": f"{scram} required;",

@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from harness.broker import Listener, RunningBroker, Software, free_port
+from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings
 from harness.certificates import Identity, client_context, jks
 from harness.cluster import RunningCluster
 from harness.peer import Peer
@@ -31,7 +31,7 @@ def secure(cluster: RunningCluster, directory: Path) -> list[int]:
         store = node.directory / "node.jks"
         store.write_bytes(jks("hush-store", [Identity(f"CN=node-{node.node_id}", ROOT)]))
         secured = {
-            **node.listener_settings(Listener("SSL", port, "SSL"), controller_protocol="SSL"),
+            **listener_settings(node, Listener("SSL", port, "SSL"), controller_protocol="SSL"),
             "inter.broker.listener.name": "SSL",
             "ssl.keystore.location": str(store),
             "ssl.keystore.password": "hush-store",
@@ -91,9 +91,9 @@ async def test_readded_listener_requires_client_certificates_after_a_restart(
     tmp_path: Path,
 ) -> None:
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
-    with_tls = broker.listener_settings(Listener("SSL", port, "SSL"))
+    with_tls = listener_settings(broker, Listener("SSL", port, "SSL"))
     others, listeners = (
-        broker.listener_settings()["listeners"],
+        listener_settings(broker)["listeners"],
         {"listeners": with_tls["listeners"]},
     )
     protocols = {"listener.security.protocol.map": with_tls["listener.security.protocol.map"]}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from cluster.test_cli import Tools
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from harness.broker import RunningBroker
+from harness.broker import RunningBroker, wait_for_output
 from harness.peer import Peer, Topic, batch_of
 from harness.waiting import TIMEOUT_S, wait_until
 
@@ -197,7 +197,7 @@ def test_feature_levels_survive_a_restart_and_upgrades_are_suggested(
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] in (0, None)
     command = "minikafka cluster features --upgrade transaction.version=2"
-    assert own_broker.wait_for_output(command).count(command) == 1
+    assert wait_for_output(own_broker, command).count(command) == 1
     tools.run(*command.split()[1:])
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] == 2

@@ -151,37 +151,9 @@ class RunningBroker:
             "".join(f"{key}={value}\n" for key, value in self._settings(settings).items())
         )
 
-    def listener_settings(
-        self,
-        *extra: Listener,
-        roles: str = "broker,controller",
-        controller_protocol: str = "PLAINTEXT",
-    ) -> dict[str, str]:
-        """Return the settings for the node's roles and listeners.
-
-        A broker has the listener PLAINTEXT and the `extra` ones. A controller has CONTROLLER.
-        """
-
-        def urls(listeners: list[Listener]) -> str:
-            return ",".join(f"{each.name}://{self.host}:{each.port}" for each in listeners)
-
-        for_clients = [Listener("PLAINTEXT", self.port), *extra]
-        controller = [Listener("CONTROLLER", self.controller_port, controller_protocol)]
-        every = for_clients + controller
-        bound = {"broker": for_clients, "controller": controller, "broker,controller": every}[roles]
-        settings = {
-            "process.roles": roles,
-            "listeners": urls(bound),
-            "advertised.listeners": urls(controller if roles == "controller" else for_clients),
-        }
-        if extra or controller_protocol != "PLAINTEXT":
-            protocols = ",".join(f"{each.name}:{each.protocol}" for each in every)
-            settings["listener.security.protocol.map"] = protocols
-        return settings
-
     def _settings(self, overrides: Mapping[str, str]) -> dict[str, str]:
         settings = {
-            **self.listener_settings(),
+            **listener_settings(self),
             "node.id": str(self.node_id),
             "controller.quorum.voters": f"{self.node_id}@{self.host}:{self.controller_port}",
             "controller.listener.names": "CONTROLLER",
@@ -295,14 +267,6 @@ class RunningBroker:
         text = self.output_file.read_text(errors="replace") if self.output_file.exists() else ""
         return "\n".join(text.splitlines()[-lines:])
 
-    def wait_for_output(self, text: str) -> str:
-        """Wait until the node's log contains `text`, and return the whole log."""
-        return wait_until(
-            lambda: self.output_file.read_text(errors="replace"),
-            lambda output: text in output,
-            what=f"{text!r} in the log",
-        )
-
     def kill(self) -> None:
         """Kill the process with SIGKILL, so that it flushes and closes nothing."""
         if self.process is not None:
@@ -331,3 +295,41 @@ class RunningBroker:
     def assert_alive(self) -> None:
         assert self.process is not None
         assert self.process.poll() is None, self.output_tail()
+
+
+def listener_settings(
+    node: RunningBroker,
+    *extra: Listener,
+    roles: str = "broker,controller",
+    controller_protocol: str = "PLAINTEXT",
+) -> dict[str, str]:
+    """Return the settings for the node's roles and listeners.
+
+    A broker has the listener PLAINTEXT and the `extra` ones. A controller has CONTROLLER.
+    """
+
+    def urls(listeners: list[Listener]) -> str:
+        return ",".join(f"{each.name}://{node.host}:{each.port}" for each in listeners)
+
+    for_clients = [Listener("PLAINTEXT", node.port), *extra]
+    controller = [Listener("CONTROLLER", node.controller_port, controller_protocol)]
+    every = for_clients + controller
+    bound = {"broker": for_clients, "controller": controller, "broker,controller": every}[roles]
+    settings = {
+        "process.roles": roles,
+        "listeners": urls(bound),
+        "advertised.listeners": urls(controller if roles == "controller" else for_clients),
+    }
+    if extra or controller_protocol != "PLAINTEXT":
+        protocols = ",".join(f"{each.name}:{each.protocol}" for each in every)
+        settings["listener.security.protocol.map"] = protocols
+    return settings
+
+
+def wait_for_output(node: RunningBroker, text: str) -> str:
+    """Wait until the node's log contains `text`, and return the whole log."""
+    return wait_until(
+        lambda: node.output_file.read_text(errors="replace"),
+        lambda output: text in output,
+        what=f"{text!r} in the log",
+    )

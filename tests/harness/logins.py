@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from harness.broker import Listener, RunningBroker
+from harness.broker import Listener, RunningBroker, listener_settings
 from harness.peer import framed
 from harness.waiting import eventually
 from minikafka.channel.sasl_mechanisms import Exchange, oauth_bearer, password_exchanges
@@ -48,7 +48,7 @@ SETTINGS = {
 
 def on_ports(broker: RunningBroker, sasl_port: int) -> dict[str, str]:
     """Return `SETTINGS` with the ports of a broker process."""
-    return SETTINGS | broker.listener_settings(Listener("CLIENT", sasl_port, "SASL_PLAINTEXT"))
+    return SETTINGS | listener_settings(broker, Listener("CLIENT", sasl_port, "SASL_PLAINTEXT"))
 
 
 def with_broker(

@@ -14,7 +14,7 @@ import pytest
 import trustme
 import uvloop
 from cryptography.hazmat.primitives import serialization
-from harness.broker import Listener, RunningBroker, Software, free_port, new_id
+from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings, new_id
 from harness.documents import load_examples
 
 from minikafka_client import (
@@ -67,7 +67,7 @@ def write_certificates(directory: Path) -> None:
 
 def secured_settings(broker: RunningBroker, listeners: list[Listener]) -> dict[str, str]:
     settings = {
-        **broker.listener_settings(*listeners),
+        **listener_settings(broker, *listeners),
         "num.network.threads": "1",
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": str(broker.directory / "broker.pem"),

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import Listener, RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port, listener_settings
 from harness.certificates import Identity
 from harness.clients import ConfluentKafka, Keyed
 from harness.logins import SETTINGS, SHA_256, SHA_512, password_change
@@ -33,7 +33,7 @@ def secured_settings(broker: RunningBroker, ports: dict[str, int]) -> dict[str, 
         for name in ("login", "both")
     }
     return logins | {
-        **broker.listener_settings(*listeners),
+        **listener_settings(broker, *listeners),
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": Identity("CN=broker", root).write_pem(directory / "broker.pem"),
         "ssl.truststore.type": "PEM",

@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 from harness import apache
-from harness.broker import Listener, RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port, listener_settings
 from harness.certificates import Identity
 from harness.java import tool
 
@@ -46,7 +46,7 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
     broker.configure(
         trust
         | {
-            **broker.listener_settings(Listener("SSL", port, "SSL")),
+            **listener_settings(broker, Listener("SSL", port, "SSL")),
             "ssl.keystore.location": str(tmp_path / "broker.jks"),
             "ssl.keystore.password": "store-secret",
             "ssl.key.password": "key-secret",

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, target
+from harness.broker import Software, listener_settings, target
 from harness.cluster import RunningCluster
 
 PARTITIONS = 6
@@ -27,7 +27,7 @@ def test_partitions_of_a_failed_directory_fail_over(kinds: list[Software], tmp_p
     broker.configure(
         settings
         | {
-            **broker.listener_settings(roles="broker"),
+            **listener_settings(broker, roles="broker"),
             "log.dirs": ",".join(map(str, directories)),
             "metadata.log.dir": str(broker.directory / "metadata"),
         }

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from harness.broker import Software, target
+from harness.broker import Software, listener_settings, target
 from harness.cluster import RunningCluster
 
 from minikafka.protocol.errors import ErrorCode
@@ -16,7 +16,7 @@ def test_node_rejoins_when_the_leaders_oldest_snapshot_has_a_later_epoch(tmp_pat
     leader, returning = cluster.nodes
     quorum = {"controller.quorum.voters": leader.as_voter}
     leader.configure(quorum)
-    returning.configure(quorum | returning.listener_settings(roles="broker"))
+    returning.configure(quorum | listener_settings(returning, roles="broker"))
     with cluster:
         cluster.create_topic("kept", replicas=2)
         cluster.kill()

@@ -6,7 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import Listener, Software, free_port
+from harness.broker import Listener, Software, free_port, listener_settings
 from harness.cluster import RunningCluster
 
 from long_runs.metrics import steps
@@ -35,7 +35,7 @@ def main() -> None:
         targets = []
         for node in cluster.nodes:
             port = free_port()
-            own = node.listener_settings(Listener("INTERNAL", free_port(), "SASL_PLAINTEXT"))
+            own = listener_settings(node, Listener("INTERNAL", free_port(), "SASL_PLAINTEXT"))
             own["minikafka.metrics.port"] = str(port)
             node.configure(cluster.node_settings | _SECURED | own)
             targets.append(f"{node.host}:{port}")
