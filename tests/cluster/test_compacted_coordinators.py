@@ -1,6 +1,6 @@
-"""Both coordinators load from logs that the real cleaner has compacted.
+"""The group and transaction coordinators load their state from compacted logs.
 
-One transaction is open at that time, and a group is half-way from one protocol to the other.
+At that time, one transaction is open and one group is migrating between the two protocols.
 """
 
 from contextlib import closing
@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import contents
 from harness.cluster import RunningCluster
 from harness.peer import Topic, records_of
+from harness.waiting import wait_until
 
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from minikafka.protocol.messages.describe_transactions import DescribeTransactionsRequest
@@ -34,7 +35,7 @@ SETTINGS = {
 
 
 def described(cluster: RunningCluster) -> tuple[Any, Any] | None:
-    """The group and the transaction; None while a coordinator loads or the group rebalances."""
+    """Describe the group and the transaction. Return None during a load or a rebalance."""
     (group,) = cluster.ask(ConsumerGroupDescribeRequest(group_ids=["g"]), 1).groups
     request = DescribeTransactionsRequest(transactional_ids=["writer"])
     (transaction,) = cluster.ask(request, 0).transaction_states
@@ -44,12 +45,12 @@ def described(cluster: RunningCluster) -> tuple[Any, Any] | None:
 
 
 def is_compacted(cluster: RunningCluster, name: str) -> bool:
-    """Whether the first record, which later ones have replaced, is gone."""
+    """Return whether the cleaner has removed the topic's first record."""
     with cluster[0].peer() as peer:
         return all(each.offset > 0 for each in records_of(Topic(peer, name).fetch(0).records))
 
 
-def share(cluster: RunningCluster, *members: Consumer) -> None:
+def subscribe_and_balance(cluster: RunningCluster, *members: Consumer) -> None:
     members[-1].subscribe(["input"])
 
     def is_shared() -> bool:
@@ -60,16 +61,16 @@ def share(cluster: RunningCluster, *members: Consumer) -> None:
     cluster.until("equal shares", is_shared)
 
 
-def test_an_open_transaction_and_a_migrating_group_go_on(tmp_path: Path) -> None:
+def test_open_transaction_and_migrating_group_survive_compaction(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, 1, SETTINGS)
     where = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
     group = where | {"group.id": "g", "enable.auto.commit": False}
     with cluster, closing(Consumer(group | {"heartbeat.interval.ms": 100})) as classic:
         cluster.create_topic("input", 2, replicas=1)
         cluster.create_topic("output", replicas=1)
-        share(cluster, classic)
+        subscribe_and_balance(cluster, classic)
         with closing(Consumer(group | {"group.protocol": "consumer"})) as modern:
-            share(cluster, classic, modern)
+            subscribe_and_balance(cluster, classic, modern)
             writer = Producer(where | {"transactional.id": "writer"})
             writer.init_transactions(TIMEOUT_S)
             for offset, end in enumerate(
@@ -95,8 +96,9 @@ def test_an_open_transaction_and_a_migrating_group_go_on(tmp_path: Path) -> None
             assert cluster.until("the coordinators", lambda: described(cluster)) == before
             writer.commit_transaction(TIMEOUT_S)
             assert contents.committed(cluster.bootstrap, "g", "input")[0] == 2
-            assert [each.value for each in contents.read(cluster.bootstrap, "output")] == [
-                b"0",
-                b"2",
-            ]
-        share(cluster, classic)
+            # The coordinator writes the commit marker after it has responded.
+            output = wait_until(
+                lambda: contents.read(cluster.bootstrap, "output"), lambda found: len(found) >= 2
+            )
+            assert [each.value for each in output] == [b"0", b"2"]
+        subscribe_and_balance(cluster, classic)

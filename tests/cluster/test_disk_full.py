@@ -1,7 +1,7 @@
-"""A disk that is full and is not any more, under a running broker, on a real small file system.
+"""Tests a running broker whose disk fills up and is freed again, on a small real file system.
 
-Kafka takes the directory offline then. Here what needs room is refused with KAFKA_STORAGE_ERROR
-until there is room again, and nothing else happens.
+Apache Kafka takes a full directory offline. minikafka only rejects writes with KAFKA_STORAGE_ERROR
+until there is free space again.
 """
 
 import time
@@ -14,14 +14,12 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
 from harness.small_disk import SmallDisk, small_disk
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
-STORAGE_ERROR = 56
-NOT_LEADER_OR_FOLLOWER = 6
 BATCH_BYTES = 50_000
-PATIENCE_S = 60.0
 
 pytestmark = pytest.mark.skipif(
     target() is Software.APACHE, reason="Apache Kafka takes the directory offline"
@@ -36,7 +34,7 @@ def disk(tmp_path: Path) -> Iterator[SmallDisk]:
 
 @pytest.fixture
 def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
-    """Data on the small disk, the metadata log elsewhere."""
+    """A broker with its data on the small disk and its metadata log elsewhere."""
     settings = {
         "log.dirs": str(disk.path / "data"),
         "metadata.log.dir": str(tmp_path / "metadata"),
@@ -48,28 +46,22 @@ def broker(tmp_path: Path, disk: SmallDisk) -> Iterator[RunningBroker]:
         running.kill()
 
 
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
-
-
 def produce_until_full(topic: Topic, batch: bytes) -> int:
-    """How many batches were taken."""
+    """Produce until the disk is full, and return the number of accepted batches."""
     for count in range(1000):
         answer = topic.produce(batch)
         if answer.error_code:
-            assert answer.error_code == STORAGE_ERROR
+            assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
-    raise AssertionError("it never got full")
+    raise AssertionError("the disk never filled up")
 
 
 def values_of(topic: Topic, end_offset: int) -> list[bytes | None]:
     values: list[bytes | None] = []
     while len(values) < end_offset:
         answer = topic.fetch(len(values))
-        assert answer.error_code == 0
+        assert answer.error_code == ErrorCode.NONE
         assert answer.high_watermark == end_offset
         values += [record.value for record in records_of(_whole(answer.records))]
     return values
@@ -79,7 +71,7 @@ def _whole(records: Any) -> Any:
     return records[: len(records) // BATCH_BYTES * BATCH_BYTES or len(records)]
 
 
-def test_produce_is_refused_while_there_is_no_room(
+def test_produce_is_rejected_while_the_disk_is_full(
     broker: RunningBroker, peer: Peer, disk: SmallDisk
 ) -> None:
     topic = Topic.create(peer, "filled")
@@ -89,20 +81,20 @@ def test_produce_is_refused_while_there_is_no_room(
     assert taken >= 5
     expected = [record.value for record in records_of(batch)] * taken
     for version in (7, 12):
-        assert topic.produce(batch, version).error_code == STORAGE_ERROR
-    # Reading goes on, and the checkpoints that cannot be written in the meantime do no harm.
+        assert topic.produce(batch, version).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    # Reads continue, and the checkpoints that fail meanwhile do no harm.
     for _ in range(5):
         assert values_of(topic, taken) == expected
         time.sleep(0.1)
     disk.empty()
-    wait_until(lambda: topic.produce(batch_of(b"again")).error_code == 0)
+    wait_until(lambda: topic.produce(batch_of(b"again")).error_code == ErrorCode.NONE)
     wait_until(lambda: " has room again" in broker.output_file.read_text())
     broker.kill()
     broker.start()
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"restarted"))))
-        assert answer.error_code == 0
+        answer = produce_when_served(topic, batch_of(b"restarted"))
+        assert answer.error_code == ErrorCode.NONE
         assert answer.base_offset == taken + 1
         assert values_of(topic, taken + 2)[:taken] == expected
     log = broker.output_file.read_text()
@@ -111,8 +103,10 @@ def test_produce_is_refused_while_there_is_no_room(
     assert "Traceback" not in log
 
 
-def _unless_moved(answer: Any) -> Any:
-    return None if answer.error_code == NOT_LEADER_OR_FOLLOWER else answer
+def produce_when_served(topic: Topic, batch: bytes) -> Any:
+    """Produce, repeating the request until the broker knows and leads the partition."""
+    not_yet = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return wait_until(lambda: topic.produce(batch), lambda answer: answer.error_code not in not_yet)
 
 
 def test_an_idempotent_producer_loses_and_repeats_nothing(
@@ -140,7 +134,7 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
     wait_until(lambda: producer.poll(0.05) >= 0 and "has no room" in broker.output_file.read_text())
     assert len(producer) > 0
     disk.empty()
-    assert producer.flush(PATIENCE_S) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert failures == []
     read: list[bytes | None] = []
     while len(read) < 1_000:
@@ -148,37 +142,39 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
     assert [int((value or b"").split()[0]) for value in read] == list(range(1_000))
 
 
-def test_a_topic_made_while_there_is_no_room_is_served_when_there_is(
+def test_topic_created_on_a_full_disk_works_once_space_is_freed(
     broker: RunningBroker, peer: Peer, disk: SmallDisk
 ) -> None:
     disk.fill()
     peer.call(_creation("late"), 7)
     topic = Topic(peer, "late")
-    answer = wait_until(lambda: _unless_moved(topic.produce(batch_of(b"x"))))
-    assert answer.error_code == STORAGE_ERROR
+    answer = produce_when_served(topic, batch_of(b"x"))
+    assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
     disk.empty()
-    wait_until(lambda: topic.produce(batch_of(b"y")).error_code == 0)
+    wait_until(lambda: topic.produce(batch_of(b"y")).error_code == ErrorCode.NONE)
     assert [record.value for record in records_of(topic.fetch(0).records)] == [b"y"]
 
 
-def test_metadata_without_room_is_refused_until_there_is(tmp_path: Path, disk: SmallDisk) -> None:
+def test_metadata_changes_are_rejected_while_the_disk_is_full(
+    tmp_path: Path, disk: SmallDisk
+) -> None:
     settings = {"log.dirs": str(disk.path / "data")}
     with RunningBroker(tmp_path / "broker", settings) as broker:
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as peer:
+        with Peer(broker.host, broker.port) as peer:
             topic = Topic.create(peer, "early")
-            assert topic.produce(batch_of(b"x")).error_code == 0
+            assert topic.produce(batch_of(b"x")).error_code == ErrorCode.NONE
             disk.fill()
             (refused,) = peer.call(_creation("late"), 7).topics
-            assert refused.error_code == STORAGE_ERROR
+            assert refused.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert "no room for the metadata log" in refused.error_message
             assert records_of(topic.fetch(0).records)[0].value == b"x"
             disk.empty()
             (created,) = peer.call(_creation("late"), 7).topics
-            assert created.error_code == 0
+            assert created.error_code == ErrorCode.NONE
         assert broker.stop() == 0
         broker.start()
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as peer:
-            assert peer.describe_topic("late").error_code == 0
+        with Peer(broker.host, broker.port) as peer:
+            assert peer.describe_topic("late").error_code == ErrorCode.NONE
 
 
 def _creation(name: str) -> CreateTopicsRequest:

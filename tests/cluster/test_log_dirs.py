@@ -1,9 +1,11 @@
-"""Several log directories: where partitions go, and what one that fails takes with it.
+"""Tests a broker with several log directories: replica placement and directory failures.
 
-A directory in the place of a checkpoint's temporary file is an I/O error that needs neither root
-nor a mock, and the same one for Apache Kafka.
+A test causes an I/O error by creating a directory with the name of a checkpoint's temporary file.
+That needs neither root nor a mock, and also works for Apache Kafka.
 """
 
+import os
+import signal
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,8 +14,9 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -27,15 +30,13 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 )
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
-NONE, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, STORAGE_ERROR = 0, 5, 6, 56
 NO_LEADER = -1
-PATIENCE_S = 60.0
 NAMES = ("one", "two", "three")
 
 
 @pytest.fixture
 def broker(tmp_path: Path) -> Iterator[RunningBroker]:
-    """The metadata log is in `one`."""
+    """A broker with three log directories. The metadata log is in `one`."""
     settings = {
         "log.dirs": ",".join(str(tmp_path / name) for name in NAMES),
         "replica.high.watermark.checkpoint.interval.ms": "200",
@@ -48,19 +49,15 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
         yield broker
 
 
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
-
-
 def partitions_in(broker: RunningBroker, name: str, topic: Topic) -> list[int]:
     found = (broker.directory / name).glob(f"{topic.name}-*")
     return sorted(int(path.name.rsplit("-", 1)[1]) for path in found)
 
 
 def fail(broker: RunningBroker, name: str) -> None:
-    (broker.directory / name / "replication-offset-checkpoint.tmp").mkdir()
+    temporary = broker.directory / name / "replication-offset-checkpoint.tmp"
+    # The name is taken while the broker is writing a checkpoint.
+    wait_until(temporary.mkdir, lambda _: True, tolerate=FileExistsError)
 
 
 def described(peer: Peer, topic: Topic) -> dict[int, Any]:
@@ -77,7 +74,9 @@ def led(peer: Peer, topic: Topic) -> list[int]:
     )
 
 
-def test_partitions_go_where_the_fewest_are(broker: RunningBroker, peer: Peer) -> None:
+def test_new_partitions_go_to_the_directory_with_the_fewest(
+    broker: RunningBroker, peer: Peer
+) -> None:
     first = Topic.create(peer, "first", 9)
     assert [len(partitions_in(broker, name, first)) for name in NAMES] == [3, 3, 3]
     for number in range(6):
@@ -88,7 +87,7 @@ def test_partitions_go_where_the_fewest_are(broker: RunningBroker, peer: Peer) -
     assert counts == dict.fromkeys(NAMES, 2)
     answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
     assert {Path(result.log_dir).name: result.error_code for result in answer.results} == (
-        dict.fromkeys(NAMES, NONE)
+        dict.fromkeys(NAMES, ErrorCode.NONE)
     )
 
 
@@ -100,66 +99,72 @@ def test_a_directory_that_fails_takes_its_partitions_offline(
     kept = sorted(set(range(6)) - set(lost))
     assert len(lost) == 2
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     fail(broker, "two")
     wait_until(lambda: led(peer, topic) == kept)
     for index, partition in described(peer, topic).items():
         if index in lost:
-            assert partition.error_code == LEADER_NOT_AVAILABLE
+            assert partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE
             assert (partition.isr_nodes, partition.offline_replicas) == ([], [0])
         else:
-            assert partition.error_code == NONE
+            assert partition.error_code == ErrorCode.NONE
             assert (partition.isr_nodes, partition.offline_replicas) == ([0], [])
     for index in lost:
-        assert topic.produce(batch_of(b"after"), partition=index).error_code == STORAGE_ERROR
-        assert topic.fetch(0, partition=index).error_code == STORAGE_ERROR
+        assert (
+            topic.produce(batch_of(b"after"), partition=index).error_code
+            == ErrorCode.KAFKA_STORAGE_ERROR
+        )
+        assert topic.fetch(0, partition=index).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     for index in kept:
         assert topic.produce(batch_of(b"after"), partition=index).base_offset == 1
         values = [record.value for record in records_of(topic.fetch(0, partition=index).records)]
         assert values == [b"before", b"after"]
     answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
     assert {Path(result.log_dir).name: result.error_code for result in answer.results} == {
-        "one": NONE,
-        "two": STORAGE_ERROR,
-        "three": NONE,
+        "one": ErrorCode.NONE,
+        "two": ErrorCode.KAFKA_STORAGE_ERROR,
+        "three": ErrorCode.NONE,
     }
-    # What is made from now on goes where it can.
+    # New partitions go to the remaining directories.
     later = Topic.create(peer, "later", 4)
     assert [len(partitions_in(broker, name, later)) for name in NAMES] == [2, 0, 2]
 
     broker.kill()
     (broker.directory / "two" / "replication-offset-checkpoint.tmp").rmdir()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]
 
 
-def _ready(answer: Any) -> Any:
-    return None if answer.error_code == NOT_LEADER_OR_FOLLOWER else answer
+def fetch_when_served(topic: Topic, offset: int, partition: int = 0) -> Any:
+    return wait_until(
+        lambda: topic.fetch(offset, partition=partition),
+        lambda answer: answer.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    )
 
 
-def test_without_the_metadata_logs_directory_the_broker_ends(
+def test_broker_exits_when_the_metadata_log_directory_fails(
     broker: RunningBroker, peer: Peer
 ) -> None:
     Topic.create(peer, "spread", 6)
     fail(broker, "one")
     assert peer.is_closed()
     assert broker.process is not None
-    assert broker.process.wait(PATIENCE_S) == 1
+    assert broker.process.wait(TIMEOUT_S) == 1
 
 
 @pytest.mark.parametrize("left", ["empty mount point", "nothing"])
-def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
+def test_partitions_of_an_unmounted_disk_are_offline_until_it_returns(
     broker: RunningBroker, peer: Peer, left: str
 ) -> None:
     topic = Topic.create(peer, "spread", 6)
     lost = partitions_in(broker, "two", topic)
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     broker.stop()
     mounted, disk = broker.directory / "two", broker.directory / "disk"
     mounted.rename(disk)
@@ -167,32 +172,35 @@ def test_a_disk_that_is_not_mounted_is_missed_until_it_is_back(
         if left != "nothing":
             mounted.mkdir(exist_ok=True)
         broker.start()
-        with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+        with Peer(broker.host, broker.port) as again:
             wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
             later = Topic.create(again, f"later-{start}", 4)
             assert partitions_in(broker, "two", later) == []
             for index in range(4):
-                assert later.produce(batch_of(b"new"), partition=index).error_code == NONE
+                assert later.produce(batch_of(b"new"), partition=index).error_code == ErrorCode.NONE
         broker.stop()
         assert not mounted.exists() or not list(mounted.iterdir())
     if mounted.exists():
         mounted.rmdir()
     disk.rename(mounted)
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = later.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in range(6):
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]
         for index in range(4):
-            answer = wait_until(lambda: _ready(later.fetch(0, partition=index)))  # noqa: B023
+            answer = fetch_when_served(later, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"new"]
 
 
 def described_in(peer: Peer, topic: Topic) -> list[tuple[str, bool]]:
-    """(directory, whether it is a future replica) of its first partition."""
-    answer = peer.call(DescribeLogDirsRequest(topics=None), 4)
+    """Return the directory and the future flag of each replica of the topic's first partition."""
+    return replicas_in(peer.call(DescribeLogDirsRequest(topics=None), 4), topic)
+
+
+def replicas_in(answer: Any, topic: Topic) -> list[tuple[str, bool]]:
     return [
         (Path(result.log_dir).name, partition.is_future_key)
         for result in answer.results
@@ -208,23 +216,34 @@ def test_a_replica_moves_while_it_is_written_to(broker: RunningBroker, peer: Pee
     target = next(name for name in NAMES if name != home)
     payload = b"x" * 200_000
     for _ in range(50):
-        assert topic.produce(batch_of(payload)).error_code == NONE
+        assert topic.produce(batch_of(payload)).error_code == ErrorCode.NONE
     wanted = AlterReplicaLogDirTopic(name="moving", partitions=[0])
     path = str(broker.directory / target)
     request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=path, topics=[wanted])])
-    assert peer.call(request, 2).results[0].partitions[0].error_code == NONE
-    seen, written = [described_in(peer, topic)], 50
-    while seen[-1] != [(target, False)]:
+    # The broker must read these requests together, or the move could finish between them.
+    os.kill(broker.pid, signal.SIGSTOP)
+    peer.send(request, 2)
+    peer.send(DescribeLogDirsRequest(topics=None), 4)
+    peer.send(topic.produce_request({0: batch_of(b"meanwhile")}), 12)
+    os.kill(broker.pid, signal.SIGCONT)
+    assert peer.receive().results[0].partitions[0].error_code == ErrorCode.NONE
+    assert (target, True) in replicas_in(peer.receive(), topic)
+    assert peer.receive().responses[0].partition_responses[0].base_offset == 50
+    written = 51
+
+    def write_and_describe() -> list[tuple[str, bool]]:
+        nonlocal written
         assert topic.produce(batch_of(b"meanwhile")).base_offset == written
         written += 1
-        seen.append(described_in(peer, topic))
-    assert (target, True) in seen[0]
+        return described_in(peer, topic)
+
+    wait_until(write_and_describe, lambda replicas: replicas == [(target, False)], interval_s=0)
     assert partitions_in(broker, target, topic) == [0]
     broker.kill()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        answer = wait_until(lambda: _ready(topic.fetch(written - 1)))
+        answer = fetch_when_served(topic, written - 1)
         assert [record.value for record in records_of(answer.records)] == [b"meanwhile"]
         assert described_in(again, topic) == [(target, False)]
 
@@ -236,7 +255,7 @@ def test_a_cordoned_directory_gets_no_new_replicas(broker: RunningBroker, peer: 
     assert [len(partitions_in(broker, name, topic)) for name in NAMES] == [3, 0, 3]
     broker.stop()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         wait_until(lambda: cordoned(again) == ["two"])
         cordon(again, "")
         wait_until(lambda: cordoned(again) == [])
@@ -248,7 +267,7 @@ def cordon(peer: Peer, paths: str) -> None:
     config = AlterableConfig(name="cordoned.log.dirs", config_operation=0, value=paths)
     resource = AlterConfigsResource(resource_type=4, resource_name="0", configs=[config])
     (answer,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-    assert answer.error_code == NONE, answer
+    assert answer.error_code == ErrorCode.NONE, answer
 
 
 def cordoned(peer: Peer) -> list[str]:
@@ -262,25 +281,25 @@ def test_a_directory_that_cannot_be_read_is_offline_from_the_start(
     topic = Topic.create(peer, "spread", 6)
     lost = partitions_in(broker, "three", topic)
     for index in range(6):
-        assert topic.produce(batch_of(b"before"), partition=index).error_code == NONE
+        assert topic.produce(batch_of(b"before"), partition=index).error_code == ErrorCode.NONE
     broker.stop()
     meta = broker.directory / "three" / "meta.properties"
     meta.rename(meta.with_name("kept"))
     meta.mkdir()
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         wait_until(lambda: led(again, topic) == sorted(set(range(6)) - set(lost)))
         topic.peer = again
         for index in lost:
             answer = topic.produce(batch_of(b"after"), partition=index)
-            assert answer.error_code == NOT_LEADER_OR_FOLLOWER
+            assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     broker.stop()
     meta.rmdir()
     meta.with_name("kept").rename(meta)
     broker.start()
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as again:
+    with Peer(broker.host, broker.port) as again:
         topic.peer = again
         wait_until(lambda: led(again, topic) == list(range(6)))
         for index in lost:
-            answer = wait_until(lambda: _ready(topic.fetch(0, partition=index)))  # noqa: B023 - called here
+            answer = fetch_when_served(topic, 0, partition=index)
             assert [record.value for record in records_of(answer.records)] == [b"before"]

@@ -1,4 +1,4 @@
-"""/livez, /readyz and systemd's notifications, from the start of a process to its end."""
+"""Tests /livez, /readyz and the notifications to systemd, from startup to shutdown."""
 
 import os
 import socket
@@ -6,9 +6,10 @@ import subprocess
 import sys
 
 import pytest
-from harness.broker import PROJECT, RunningBroker, free_port
+from harness.broker import PROJECT, RunningBroker, free_port, listener_settings
 from harness.cluster import RunningCluster
-from harness.metrics import Samples, get, until
+from harness.metrics import Samples, get
+from harness.waiting import wait_until
 
 STATE = "kafka_server_kafkaserver_brokerstate"
 ROLE = "kafka_server_raftmetrics_current_state"
@@ -16,7 +17,7 @@ ROLE = "kafka_server_raftmetrics_current_state"
 
 @pytest.fixture(params=["path", "abstract"])
 def systemd(request, tmp_path_factory, monkeypatch):
-    """The socket that processes started from now on notify."""
+    """A socket that receives the systemd notifications of processes that the test starts."""
     name = f"{tmp_path_factory.mktemp('n')}/s"
     if request.param == "abstract" and sys.platform != "linux":
         pytest.skip("only Linux has abstract sockets")
@@ -27,37 +28,47 @@ def systemd(request, tmp_path_factory, monkeypatch):
         yield listening
 
 
-def heard_until(systemd, line):
+def wait_for_readiness(address, status, text=""):
+    wait_until(
+        lambda: get(address, "/readyz"),
+        lambda response: response[0] == status and text in response[1],
+        tolerate=ConnectionError,
+    )
+
+
+def receive_until(systemd, line):
     lines = []
     while line not in lines:
         lines += systemd.recv(4096).decode().split("\n")
     return lines
 
 
-def test_systemd_hears_of_recovery_readiness_life_and_stop(systemd, tmp_path, monkeypatch):
+def test_systemd_is_notified_of_recovery_readiness_liveness_and_stop(
+    systemd, tmp_path, monkeypatch
+):
     monkeypatch.setenv("WATCHDOG_USEC", "400000")
     broker = RunningBroker(tmp_path)
     broker.spawn()
     try:
-        start = heard_until(systemd, "READY=1")
+        start = receive_until(systemd, "READY=1")
         with broker.connect() as wire:
             assert wire.broker_ids() == [0]
         recovery = start.index("STATUS=starting: loads and recovers the logs of its partitions")
         assert start[recovery + 1].startswith("EXTEND_TIMEOUT_USEC=")
         for _ in range(2):
-            heard_until(systemd, "WATCHDOG=1")
+            receive_until(systemd, "WATCHDOG=1")
         broker.process.terminate()
-        heard_until(systemd, "STOPPING=1")
+        receive_until(systemd, "STOPPING=1")
         assert broker.process.wait(60) == 0
     finally:
         broker.kill()
 
 
-def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, monkeypatch):
+def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(tmp_path, monkeypatch):
     address = f"127.0.0.1:{(port := free_port())}"
     broker = RunningBroker(tmp_path, {"minikafka.metrics.port": str(port)})
     broker.log_dir.mkdir()
-    os.mkfifo(broker.log_dir / "meta.properties")  # reading it holds the event loop for ever
+    os.mkfifo(broker.log_dir / "meta.properties")  # Reading a FIFO blocks the event loop forever.
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(name := str(tmp_path.parent / f"s{port}"))
         systemd.settimeout(60)
@@ -65,26 +76,23 @@ def test_a_node_whose_start_hangs_on_its_disk_lives_and_asks_for_time(tmp_path, 
         broker.spawn()
         try:
             for _ in range(2):
-                assert "READY=1" not in heard_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
+                assert "READY=1" not in receive_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
             why = "starting: opens its directories and the metadata log\n"
+            wait_for_readiness(address, 503, why)
             assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
             assert Samples([address]).values(STATE) == [1]
         finally:
             broker.kill()
 
 
-def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
+def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
     cluster = RunningCluster(tmp_path, 3)
     combined, controller, broker = cluster.nodes
     at = {node: f"127.0.0.1:{free_port()}" for node in cluster.nodes}
     of_role = {
         combined: {},
-        controller: {
-            "process.roles": "controller",
-            "listeners": f"CONTROLLER://{controller.controller_address}",
-            "advertised.listeners": f"CONTROLLER://{controller.controller_address}",
-        },
-        broker: {"process.roles": "broker", "listeners": f"PLAINTEXT://{broker.bootstrap}"},
+        controller: listener_settings(controller, roles="controller"),
+        broker: listener_settings(broker, roles="broker"),
     }
     shared = {"controller.quorum.voters": f"{combined.as_voter},{controller.as_voter}"}
     for node, own in of_role.items():
@@ -94,11 +102,12 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         controller.spawn()
         broker.spawn()
         for node, why in ((controller, "a leader of the quorum"), (broker, "a controller")):
-            until(lambda node=node, why=why: f"waits for {why}" in get(at[node], "/readyz")[1])
+            wait_for_readiness(at[node], 503, f"waits for {why}")
             assert (get(at[node], "/livez")[0], get(at[node], "/readyz")[0]) == (200, 503)
         assert Samples([at[broker]]).values("kafka_server_raftmetrics_current_leader") == [-1]
         combined.spawn()
-        until(lambda: all(get(address, "/readyz")[0] == 200 for address in at.values()))
+        for address in at.values():
+            wait_for_readiness(address, 200)
         found = Samples(at.values())
         assert found.values(STATE) == [3, 3]
         assert found.values(ROLE, current_state="observer", instance=at[broker]) == [1]
@@ -106,13 +115,13 @@ def test_each_role_lives_without_a_quorum_and_is_ready_with_one(tmp_path):
         combined.pause()
         controller.pause()
         assert get(at[broker], "/readyz")[0] == 200
-        broker.process.terminate()  # nobody answers its wish to hand over
-        until(lambda: get(at[broker], "/readyz") == (503, "stopping: hands its partitions over\n"))
+        broker.process.terminate()  # No controller responds to its controlled shutdown.
+        wait_for_readiness(at[broker], 503, "stopping: hands its partitions over\n")
     finally:
         cluster.kill()
 
 
-def test_a_port_that_is_taken_ends_the_start_with_the_name_of_the_setting():
+def test_metrics_port_in_use_fails_startup_and_names_the_setting():
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         words = ["--dev", "--port=0", f"--metrics-port={port}"]

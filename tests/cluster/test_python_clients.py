@@ -1,4 +1,4 @@
-"""What each Python client produces, each of them reads back: codecs, nulls, headers, keys."""
+"""Each Python client reads what the others produce: codecs, nulls, headers and keys."""
 
 import asyncio
 from typing import Any
@@ -18,6 +18,7 @@ from harness.clients import (
     librdkafka_sends_plain,
 )
 from harness.segments import stored_codecs
+from harness.waiting import wait_until
 
 TIMESTAMP_MS = 1_700_000_000_123
 
@@ -47,7 +48,7 @@ def test_every_codec_is_stored_and_read_by_all(
 
 
 @each_client
-def test_null_and_empty_keys_and_values_stay_apart(
+def test_null_and_empty_keys_and_values_are_distinct(
     shared_broker: RunningBroker, client: Client
 ) -> None:
     topic = create(shared_broker, f"{client.name}-nulls")
@@ -59,7 +60,7 @@ def test_null_and_empty_keys_and_values_stay_apart(
 
 
 @each_client
-def test_large_records_travel_whole(shared_broker: RunningBroker, client: Client) -> None:
+def test_large_records_arrive_intact(shared_broker: RunningBroker, client: Client) -> None:
     topic = create(shared_broker, f"{client.name}-large")
     sent = [Keyed(b"large", bytes([n]) * 990_000) for n in range(4)]
     client.produce(shared_broker.bootstrap, topic, sent)
@@ -75,7 +76,8 @@ def test_the_same_key_stays_in_one_partition_in_order(shared_broker: RunningBrok
     for reader in PYTHON_CLIENTS:
         grouped = by_partition(reader.read(shared_broker.bootstrap, topic, 6))
         assert sum(map(len, grouped.values())) == len(sent) * len(PYTHON_CLIENTS)
-        # Of one producer and one key: murmur2 or CRC-32 decide where, never twice differently.
+        # A producer always sends a key to the same partition, whether it hashes with murmur2 or
+        # CRC-32.
         for partition in grouped.values():
             for key in {record.key for record in partition}:
                 values = [int(record.value or b"") for record in partition if record.key == key]
@@ -126,13 +128,16 @@ def test_a_topic_is_created_and_deleted_by_an_admin_client(shared_broker: Runnin
     admin = AdminClient({"bootstrap.servers": shared_broker.bootstrap})
     created = admin.create_topics([NewTopic("administered", 3, 1, config={"retention.ms": "9000"})])
     created["administered"].result(30)
-    assert len(admin.list_topics("administered", 30).topics["administered"].partitions) == 3
+    topics = wait_until(
+        lambda: admin.list_topics(timeout=30).topics, lambda found: "administered" in found
+    )
+    assert len(topics["administered"].partitions) == 3
     again = admin.create_topics([NewTopic("administered", 3, 1)])["administered"]
     with pytest.raises(confluent_kafka.KafkaException) as refused:
         again.result(30)
     assert refused.value.args[0].code() == confluent_kafka.KafkaError.TOPIC_ALREADY_EXISTS
     admin.delete_topics(["administered"])["administered"].result(30)
-    assert "administered" not in admin.list_topics(timeout=30).topics
+    wait_until(lambda: "administered" not in admin.list_topics(timeout=30).topics)
 
 
 @each_client

@@ -1,4 +1,4 @@
-"""What was acknowledged is there after a clean stop and after kill -9, once and in order."""
+"""Acknowledged records survive a clean shutdown and a kill, without duplicates or reordering."""
 
 import threading
 
@@ -7,14 +7,15 @@ import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.clients import CODECS, PYTHON_CLIENTS, Keyed, by_partition
 from harness.peer import Peer, Topic, batch_of, records_of
+from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
 
-OFFSET_OUT_OF_RANGE = 1
 TOPIC = "kept"
 
 
@@ -41,8 +42,8 @@ def test_everything_acknowledged_survives(own_broker: RunningBroker, ending: str
         assert sum(map(len, before.values())) == 1500 * (life + 1)
 
 
-def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker) -> None:
-    """The broker dies while records are in flight; the producer lives on and repeats them."""
+def test_idempotent_producer_continues_across_a_kill(own_broker: RunningBroker) -> None:
+    """The broker is killed while records are in flight, and the producer retries them."""
     with own_broker.connect() as wire:
         wire.create_topic(TOPIC)
     failures: list[object] = []
@@ -56,19 +57,18 @@ def test_an_idempotent_producer_goes_on_through_a_kill(own_broker: RunningBroker
         }
     )
     total, more = 30_000, 10_000
-    half_acknowledged = threading.Event()
+    partly_acknowledged = threading.Event()
 
     def delivered(error: object, message: confluent_kafka.Message) -> None:
         if error is not None:
             failures.append(error)
         elif (message.offset() or 0) > total // 4:
-            half_acknowledged.set()
+            partly_acknowledged.set()
 
     for n in range(total):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
-    while not half_acknowledged.is_set():
-        producer.poll(0.01)
-    # However slow this process is: what has just been produced cannot all be acknowledged yet.
+    wait_until(lambda: producer.poll(0.01) and partly_acknowledged.is_set(), interval_s=0)
+    # These new records are certain to be in flight, however slow this process is.
     for n in range(total, total + more):
         producer.produce(TOPIC, b"%d" % n, on_delivery=delivered)
     own_broker.kill()
@@ -88,16 +88,16 @@ def test_a_deleted_topic_stays_deleted(own_broker: RunningBroker) -> None:
     own_broker.kill()
     own_broker.start()
     with own_broker.connect() as wire:
-        assert wire.describe_topic("gone").error_code == 3
+        assert wire.describe_topic("gone").error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         assert sorted(wire.describe_topic(TOPIC).leaders) == [0, 1, 2]
         wire.create_topic("gone")
         assert wire.end_offset("gone") == 0
 
 
 def test_no_client_sees_a_broker_that_is_still_starting(own_broker: RunningBroker) -> None:
-    """Whoever gets through to a restarted broker finds it listed, unfenced and leading.
+    """The first client of a restarted broker already finds it unfenced and leading its partitions.
 
-    A librdkafka client that sees a partition without a leader takes it for unknown.
+    This matters because librdkafka treats a partition without a leader as unknown.
     """
     with own_broker.connect() as wire:
         wire.create_topic(TOPIC, 2)
@@ -117,16 +117,17 @@ def test_deleted_records_stay_deleted_after_a_kill(own_broker: RunningBroker) ->
     with Peer(own_broker.host, own_broker.port, timeout_s=60) as peer:
         topic = Topic.create(peer, TOPIC)
         for number in range(5):
-            assert topic.produce(batch_of(b"%d" % number)).error_code == 0
+            assert topic.produce(batch_of(b"%d" % number)).error_code == ErrorCode.NONE
         wanted = DeleteRecordsPartition(partition_index=0, offset=3)
         request = DeleteRecordsRequest(
             topics=[DeleteRecordsTopic(name=TOPIC, partitions=[wanted])], timeout_ms=30_000
         )
         (answer,) = peer.call(request, 2).topics[0].partitions
-        assert (answer.error_code, answer.low_watermark) == (0, 3)
+        assert (answer.error_code, answer.low_watermark) == (ErrorCode.NONE, 3)
     own_broker.kill()
     own_broker.start()
     with Peer(own_broker.host, own_broker.port, timeout_s=60) as peer:
         topic.peer = peer
-        assert topic.fetch(2).error_code == OFFSET_OUT_OF_RANGE
+        assert peer.end_offset(TOPIC) == 5
+        assert topic.fetch(2).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
         assert [record.value for record in records_of(topic.fetch(3).records)] == [b"3", b"4"]

@@ -1,11 +1,13 @@
-"""A replica that is moved between real brokers comes at the rate that an administrator has set."""
+"""A reassignment between broker processes respects the replication throttle."""
 
 import time
 from pathlib import Path
 
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_partitions
 from harness.peer import Topic, batch_of
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -30,8 +32,9 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
         with cluster[1].peer(30) as peer:
             topic = Topic(peer, "moved")
             for _ in range(CHUNKS):
-                assert topic.produce(batch_of(b"x" * CHUNK)).error_code == 0
-            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
+                assert topic.produce(batch_of(b"x" * CHUNK)).error_code == ErrorCode.NONE
+            # At first the move is so slow that it cannot finish while the test checks the ISR.
+            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", 1000)
             replicas = "leader.replication.throttled.replicas"
             set_config(cluster, TOPIC_RESOURCE, "moved", replicas, "0:1")
             began = time.monotonic()
@@ -40,12 +43,16 @@ def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
                 partitions=[ReassignablePartition(partition_index=0, replicas=[1, 2, 3])],
             )
             cluster.ask(AlterPartitionReassignmentsRequest(topics=[move], timeout_ms=10_000), 0)
-            # Who is in sync already is not held back.
-            assert topic.produce(batch_of(b"beside")).error_code == 0
+            wait_for_partitions(
+                cluster, "the move", ["moved"], lambda each: 3 in each.replica_nodes
+            )
+            # Replicas that are in sync are not throttled.
+            assert topic.produce(batch_of(b"beside")).error_code == ErrorCode.NONE
             assert cluster.partition("moved").isr_nodes == [1, 2]
-            cluster.wait_in_sync("moved", count=3, timeout_s=60)
+            set_config(cluster, BROKER_RESOURCE, "1", "leader.replication.throttled.rate", RATE)
+            cluster.wait_in_sync("moved", count=3)
             took_s = time.monotonic() - began
-    # The last chunk may come at once.
+    # The last chunk may be sent without a delay.
     assert took_s > (CHUNKS - 1) * CHUNK / RATE * 0.9
 
 
@@ -56,4 +63,4 @@ def set_config(cluster: RunningCluster, kind: int, name: str, key: str, value: o
         configs=[AlterableConfig(name=key, config_operation=0, value=str(value))],
     )
     (answer,) = cluster.ask(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-    assert answer.error_code == 0, answer
+    assert answer.error_code == ErrorCode.NONE, answer

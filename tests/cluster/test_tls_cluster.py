@@ -1,4 +1,4 @@
-"""Nodes as processes that speak mutual TLS to clients, to each other and in the quorum."""
+"""Tests nodes that use mutual TLS for clients, between brokers and in the quorum."""
 
 import asyncio
 import ssl
@@ -6,10 +6,11 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, Software, free_port
+from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings
 from harness.certificates import Identity, client_context, jks
 from harness.cluster import RunningCluster
 from harness.peer import Peer
+from harness.waiting import eventually
 
 from minikafka_client import Admin, BrokerError, Consumer, Producer, ResourceType
 
@@ -21,17 +22,16 @@ LOCATION = "listener.name.ssl.ssl.keystore.location"
 
 
 def secure(cluster: RunningCluster, directory: Path) -> list[int]:
-    """Gives each node a listener SSL, which is the one between brokers; returns their ports."""
+    """Give each node an inter-broker listener named SSL, and return the ports of
+    those listeners.
+    """
     (directory / "trust.jks").write_bytes(jks("hush-trust", trusted=[ROOT]))
     ports = [free_port() for _ in cluster.nodes]
     for node, port in zip(cluster.nodes, ports, strict=True):
         store = node.directory / "node.jks"
         store.write_bytes(jks("hush-store", [Identity(f"CN=node-{node.node_id}", ROOT)]))
-        advertised = f"PLAINTEXT://{node.bootstrap},SSL://127.0.0.1:{port}"
         secured = {
-            "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
-            "advertised.listeners": advertised,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:SSL",
+            **listener_settings(node, Listener("SSL", port, "SSL"), controller_protocol="SSL"),
             "inter.broker.listener.name": "SSL",
             "ssl.keystore.location": str(store),
             "ssl.keystore.password": "hush-store",
@@ -43,7 +43,7 @@ def secure(cluster: RunningCluster, directory: Path) -> list[int]:
     return ports
 
 
-async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: Path) -> None:
+async def test_replication_transactions_and_key_renewal_over_mutual_tls(tmp_path: Path) -> None:
     cluster = RunningCluster(tmp_path, software=Software.MINIKAFKA)
     port = secure(cluster, tmp_path)[0]
     context = client_context(ROOT, Identity("CN=alice", ROOT).write_pem(tmp_path / "alice.pem"))
@@ -59,14 +59,13 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
     with cluster:
         cluster.create_topic("orders", partitions=3)
         renewed, store = Identity("CN=node-0", ROOT), cluster[0].directory / "node.jks"
-        async with Admin(bootstrap, ssl=context) as admin, asyncio.timeout(60):
+        async with Admin(bootstrap, ssl=context) as admin:
             store.write_bytes(jks("hush-other", [renewed]))
             with pytest.raises(BrokerError, match=r"INVALID_REQUEST.*password is wrong"):
                 await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
             store.write_bytes(jks("hush-store", [renewed]))
             await admin.alter_configs(ResourceType.BROKER, 0, {LOCATION: str(store)})
-            while await shown() != renewed.der:  # noqa: ASYNC110  # nothing tells of it
-                await asyncio.sleep(0.05)
+            await eventually(shown, lambda certificate: certificate == renewed.der)
             described = await admin.describe_configs(ResourceType.BROKER, 0)
             assert "hush" not in repr(described)
             assert described["ssl.keystore.password"].value is None
@@ -88,15 +87,16 @@ async def test_three_nodes_replicate_end_transactions_and_renew_a_key(tmp_path: 
         assert ("hush" in log, "Traceback" in log, "without authentication" in log) == (False,) * 3
 
 
-async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_restart_too(
+async def test_readded_listener_requires_client_certificates_after_a_restart(
     tmp_path: Path,
 ) -> None:
     broker, port = RunningBroker(tmp_path, software=Software.MINIKAFKA), free_port()
-    others = f"PLAINTEXT://{broker.bootstrap},CONTROLLER://127.0.0.1:{broker.controller_port}"
-    listeners = {"listeners": f"{others},SSL://127.0.0.1:{port}"}
-    protocols = {
-        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
-    }
+    with_tls = listener_settings(broker, Listener("SSL", port, "SSL"))
+    others, listeners = (
+        listener_settings(broker)["listeners"],
+        {"listeners": with_tls["listeners"]},
+    )
+    protocols = {"listener.security.protocol.map": with_tls["listener.security.protocol.map"]}
     key = {"ssl.keystore.location": Identity("CN=node", ROOT).write_pem(tmp_path / "node.pem")}
     broker.configure(listeners | protocols | key)
     (trusted := tmp_path / "trusted.pem").write_text(ROOT.pem)
@@ -124,10 +124,10 @@ async def test_a_listener_that_came_back_with_client_certificates_asks_after_a_r
         trusted.unlink()
         broker.stop()
         broker.start()
-        assert (is_served(alice), is_served(None)) == (False, False), "not the file's open settings"
+        assert (is_served(alice), is_served(None)) == (False, False), "the listener fell back"
 
 
-def test_a_broker_that_is_open_to_other_machines_says_so_in_one_line(tmp_path: Path) -> None:
+def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path, software=Software.MINIKAFKA)
     controller = f"CONTROLLER://127.0.0.1:{broker.controller_port}"
     broker.configure({"listeners": f"PLAINTEXT://:{broker.port},{controller}"})

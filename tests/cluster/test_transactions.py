@@ -1,4 +1,4 @@
-"""Transactions by confluent-kafka (librdkafka), and what `minikafka transactions` says of them."""
+"""Tests transactions with confluent-kafka, and the `minikafka transactions` command."""
 
 import json
 from collections.abc import Iterator
@@ -7,12 +7,14 @@ from typing import Any
 import pytest
 from cluster.test_cli import Tools
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from harness.broker import RunningBroker
+from harness.broker import RunningBroker, wait_for_output
 from harness.peer import Peer, Topic, batch_of
+from harness.waiting import TIMEOUT_S, wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 
-TIMEOUT_S = 30
+TRANSACTION_TIMEOUT_MS = 300_000  # Tests run commands while a transaction is open.
 
 
 def producer(broker: RunningBroker, transactional_id: str, **settings: Any) -> Producer:
@@ -20,7 +22,7 @@ def producer(broker: RunningBroker, transactional_id: str, **settings: Any) -> P
         {
             "bootstrap.servers": broker.bootstrap,
             "transactional.id": transactional_id,
-            "transaction.timeout.ms": 20_000,
+            "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
             **{key.replace("_", "."): value for key, value in settings.items()},
         }
     )
@@ -42,7 +44,7 @@ def consumer(broker: RunningBroker, group: str, isolation: str = "read_committed
 
 
 def messages(reader: Consumer) -> Iterator[Any]:
-    """Up to the end of one partition."""
+    """Yield messages up to the end of a partition."""
     while True:
         message = reader.poll(TIMEOUT_S)
         assert message is not None, "nothing came in time"
@@ -52,7 +54,17 @@ def messages(reader: Consumer) -> Iterator[Any]:
         yield message
 
 
+def wait_for_markers(broker: RunningBroker, topic: str) -> None:
+    """Wait until no transaction is open. The coordinator writes markers after it has responded."""
+    with Peer(broker.host, broker.port) as peer:
+        wait_until(
+            lambda: Topic(peer, topic).fetch(0),
+            lambda found: not found.error_code and found.last_stable_offset == found.high_watermark,
+        )
+
+
 def read(broker: RunningBroker, topic: str, isolation: str = "read_committed") -> list[bytes]:
+    wait_for_markers(broker, topic)
     reader = consumer(broker, "reader", isolation)
     reader.assign([TopicPartition(topic, 0, 0)])
     try:
@@ -84,14 +96,16 @@ def test_committed_readers_see_whole_transactions_or_nothing(shared_broker: Runn
     assert len(read(shared_broker, topic, "read_uncommitted")) == 20
 
 
-def test_a_group_goes_on_where_its_last_transaction_ended(shared_broker: RunningBroker) -> None:
+def test_group_resumes_at_the_offset_of_its_last_committed_transaction(
+    shared_broker: RunningBroker,
+) -> None:
     source, sink = create(shared_broker, "txn-source"), create(shared_broker, "txn-sink")
     feed = Producer({"bootstrap.servers": shared_broker.bootstrap})
     for number in range(30):
         feed.produce(source, b"%d" % number)
     assert feed.flush(TIMEOUT_S) == 0
     for ends in ("commit", "abort", "commit", "commit"):
-        # Each is a process of its own that takes over from the one before.
+        # Each iteration acts as a new process that takes over from the previous one.
         writer = producer(shared_broker, "transformer")
         reader = consumer(shared_broker, "txn-transformers")
         reader.subscribe([source])
@@ -132,7 +146,7 @@ def test_a_second_producer_fences_the_first(shared_broker: RunningBroker) -> Non
     assert read(shared_broker, topic) == [b"successor"]
 
 
-def test_a_transaction_outlives_its_broker(own_broker: RunningBroker) -> None:
+def test_open_transaction_survives_a_broker_restart(own_broker: RunningBroker) -> None:
     topic = create(own_broker, "txn-survivor")
     writer = producer(own_broker, "survivor")
     writer.begin_transaction()
@@ -145,7 +159,7 @@ def test_a_transaction_outlives_its_broker(own_broker: RunningBroker) -> None:
     assert read(own_broker, topic) == [b"before", b"after"]
 
 
-def test_producers_change_their_protocol_between_two_transactions(
+def test_producers_survive_changes_of_the_transaction_version(
     own_broker: RunningBroker,
 ) -> None:
     topic = create(own_broker, "txn-levels")
@@ -173,7 +187,9 @@ def test_producers_change_their_protocol_between_two_transactions(
     assert read(own_broker, topic) == expected
 
 
-def test_a_cluster_keeps_its_levels_and_is_told_of_higher_ones(own_broker: RunningBroker) -> None:
+def test_feature_levels_survive_a_restart_and_upgrades_are_suggested(
+    own_broker: RunningBroker,
+) -> None:
     tools = Tools(own_broker)
     tools.run("cluster", "features", "--downgrade", "transaction.version=0")
     own_broker.stop()
@@ -181,13 +197,13 @@ def test_a_cluster_keeps_its_levels_and_is_told_of_higher_ones(own_broker: Runni
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] in (0, None)
     command = "minikafka cluster features --upgrade transaction.version=2"
-    assert own_broker.output_tail().count(command) == 1
+    assert wait_for_output(own_broker, command).count(command) == 1
     tools.run(*command.split()[1:])
     features = {each["feature"]: each for each in tools.json("cluster", "features")}
     assert features["transaction.version"]["finalized"] == 2
 
 
-# --- the tool
+# --- the `transactions` command
 
 
 def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> None:
@@ -200,7 +216,7 @@ def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> 
     writer.flush(TIMEOUT_S)
     (described,) = tools.json("transactions", "describe", "shown")
     assert (described["state"], described["partitions"]) == ("Ongoing", [[topic, 0]])
-    assert described["timeoutMs"] == 20_000
+    assert described["timeoutMs"] == TRANSACTION_TIMEOUT_MS
     assert tools.json("transactions", "find-hanging", "--longer-than", "0") == []
     writer.commit_transaction(TIMEOUT_S)
     header, row = tools.out("transactions", "list", "--id-pattern", "shown").splitlines()
@@ -210,7 +226,7 @@ def test_transactions_are_listed_and_described(shared_broker: RunningBroker) -> 
     assert b"TRANSACTIONAL_ID_NOT_FOUND" in done.stderr
 
 
-def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) -> None:
+def test_hanging_transaction_is_found_and_aborted(own_broker: RunningBroker) -> None:
     tools = Tools(own_broker)
     unverified = "transaction.partition.verification.enable=false"
     tools.run("configs", "alter", "broker", "--set", unverified)
@@ -219,7 +235,7 @@ def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) 
         producer(own_broker, "culprit")
         request = InitProducerIdRequest(transactional_id="culprit", transaction_timeout_ms=1000)
         found = peer.call(request, 4)
-        assert found.error_code == 0
+        assert found.error_code == ErrorCode.NONE
         batch = batch_of(
             b"late",
             producer_id=found.producer_id,
@@ -227,14 +243,19 @@ def test_a_transaction_that_hangs_is_found_and_ended(own_broker: RunningBroker) 
             base_sequence=0,
             transactional=True,
         )
-        written = topic.produce(batch, 11, transactional_id="culprit")
-        assert written.error_code == 0, "nobody asked the coordinator"
+        wait_until(
+            lambda: topic.produce(batch, 11, transactional_id="culprit"),
+            lambda written: written.error_code == ErrorCode.NONE,
+            what="the leader to accept the batch without verifying the transaction",
+        )
     (hanging,) = tools.json("transactions", "find-hanging", "--longer-than", "0")
     assert (hanging["topic"], hanging["partition"], hanging["startOffset"]) == ("txn-hangs", 0, 0)
-    place = ("txn-hangs", "0", "--start-offset")
-    assert json.loads(tools.out("transactions", "abort", *place, "0", "--json"))["startOffset"] == 0
+    location = ("txn-hangs", "0", "--start-offset")
+    assert (
+        json.loads(tools.out("transactions", "abort", *location, "0", "--json"))["startOffset"] == 0
+    )
     assert tools.json("transactions", "find-hanging", "--longer-than", "0") == []
-    tools.run("transactions", "abort", *place, "0", code=1)
+    tools.run("transactions", "abort", *location, "0", code=1)
     assert read(own_broker, "txn-hangs") == []
 
 

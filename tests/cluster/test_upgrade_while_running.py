@@ -1,4 +1,4 @@
-"""`pip install -U` under running processes: they go on as what they were when they started."""
+"""Running processes keep using their original code after `pip install -U` has replaced it."""
 
 import importlib.util
 import os
@@ -13,7 +13,7 @@ import pytest
 from harness.any_message import error_codes, request_of
 from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic
-from harness.waiting import wait_until
+from harness.waiting import TIMEOUT_S, wait_until
 
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.errors import ErrorCode
@@ -23,7 +23,6 @@ from minikafka.records.compression import CODEC_MODULES, Codec
 from minikafka.server.api.served_apis import served_apis
 
 OTHER_VERSION = "raise ImportError('this is another version')\n"
-PATIENCE_S = 60.0
 ACLS = {ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS}
 
 
@@ -34,7 +33,7 @@ def replace(installed: Path) -> None:
 
 @pytest.fixture
 def installed(tmp_path: Path) -> Path:
-    """A directory with all packages whose modules are imported late."""
+    """A copy of every package whose modules are imported lazily."""
     directory = tmp_path / "site-packages"
     for package in ("minikafka", "minikafka_client", *CODEC_MODULES):
         spec = importlib.util.find_spec(package.partition(".")[0])
@@ -53,12 +52,12 @@ def broker(tmp_path: Path, installed: Path) -> Iterator[RunningBroker]:
 
 
 @pytest.mark.parametrize("upgrade", [replace, shutil.rmtree])
-def test_a_broker_answers_every_api(
+def test_broker_serves_every_api_after_its_files_are_replaced(
     broker: RunningBroker, installed: Path, upgrade: Callable[[Path], None]
 ) -> None:
     upgrade(installed)
     with Peer(broker.host, broker.port) as peer:
-        # To write this batch anew the broker needs the codecs' packages.
+        # The broker needs the codec packages to recompress this batch.
         topic = Topic.create(peer, "topic", configs={"compression.type": "zstd"})
         assert topic.produce(batch(Codec.LZ4)).error_code == ErrorCode.NONE
     ask_all(broker.host, broker.port, served_apis())
@@ -71,10 +70,10 @@ def ask_all(host: str, port: int, apis: Mapping[ApiKey, tuple[int, int]]) -> Non
     for key, (_, version) in apis.items():
         request = request_of(key, version)
         if isinstance(request, ProduceRequest):
-            request.acks = 1  # else there is no answer
+            request.acks = 1  # With acks=0 there would be no response.
         with Peer(host, port) as peer:
             if key in ACLS:
-                peer.send(request, version)  # what nobody can decide: the connection is closed
+                peer.send(request, version)  # The request is invalid, so the broker disconnects.
                 assert peer.is_closed()
             else:
                 assert ErrorCode.UNKNOWN_SERVER_ERROR not in error_codes(
@@ -86,7 +85,9 @@ def batch(codec: Codec) -> bytes:
     return build_batch([(NOW_MS, b"k", b"value", ())], codec=codec)
 
 
-def test_a_consumer_reads_on(broker: RunningBroker, installed: Path) -> None:
+def test_consumer_keeps_reading_after_its_files_are_replaced(
+    broker: RunningBroker, installed: Path
+) -> None:
     with Peer(broker.host, broker.port) as peer:
         topic = Topic.create(peer, "topic")
         consumer = subprocess.Popen(
@@ -103,5 +104,5 @@ def test_a_consumer_reads_on(broker: RunningBroker, installed: Path) -> None:
             replace(installed)
             for codec in (Codec.LZ4, Codec.ZSTD):
                 assert topic.produce(batch(codec)).error_code == ErrorCode.NONE
-            assert consumer.communicate(timeout=PATIENCE_S)[0] == b"value\n" * 2
+            assert consumer.communicate(timeout=TIMEOUT_S)[0] == b"value\n" * 2
             assert consumer.returncode == 0

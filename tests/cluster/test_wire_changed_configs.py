@@ -1,10 +1,10 @@
-"""Configs of topics and of all brokers, changed while records come in: the next batch obeys.
+"""Changes to topic configs and cluster-wide broker configs apply to the next produced batch.
 
 Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ from harness.broker import RunningBroker
 from harness.peer import NOW_MS, Peer, Topic, batch_of, batch_of_size, batches_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -32,24 +33,16 @@ SET, DELETE = 0, 1
 EARLIEST = -2
 MIB = 1 << 20
 HOUR_MS = 3_600_000
-NONE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD = 0, 10, 32, 87
-PATIENCE_S = 60.0
 
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningBroker]:
     settings = {
         "log.retention.check.interval.ms": "100",
-        "log.initial.task.delay.ms": "100",  # Kafka's own: retention begins after 30 s else
+        "log.initial.task.delay.ms": "100",  # Otherwise retention starts after 30 s.
     }
     with RunningBroker(tmp_path_factory.mktemp("configs"), settings) as running:
         yield running
-
-
-@pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port, timeout_s=PATIENCE_S) as connected:
-        yield connected
 
 
 @pytest.fixture
@@ -58,7 +51,7 @@ def topic(peer: Peer, request: pytest.FixtureRequest) -> Topic:
 
 
 def alter(peer: Peer, kind: int, name: str, configs: dict[str, str | None]) -> None:
-    """Set each, or delete it where the value is None."""
+    """Set each config, or delete it if its value is None."""
     changes = [
         AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
         for key, value in configs.items()
@@ -66,24 +59,24 @@ def alter(peer: Peer, kind: int, name: str, configs: dict[str, str | None]) -> N
     resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=changes)
     request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
     (answer,) = peer.call(request, 1).responses
-    assert answer.error_code == NONE, answer.error_message
+    assert answer.error_code == ErrorCode.NONE, answer.error_message
 
 
 def set_topic(topic: Topic, **configs: str | None) -> None:
-    """Keys with dots for underscores."""
+    """Alter topic configs, whose names are written with underscores for dots."""
     alter(topic.peer, TOPIC, topic.name, {k.replace("_", "."): v for k, v in configs.items()})
 
 
 def last_batch(topic: Topic, batch: bytes) -> Any:
-    """Produce; the header of what was stored."""
+    """Produce a batch, and return the header of the stored batch."""
     answer = topic.produce(batch)
-    assert answer.error_code == NONE, answer
+    assert answer.error_code == ErrorCode.NONE, answer
     (stored,) = batches_of(topic.fetch(answer.base_offset).records)
     return read_header(stored)
 
 
 def segments(broker: RunningBroker, topic: Topic) -> list[int]:
-    """Base offsets of the files of partition 0."""
+    """Return the base offsets of the segments of partition 0."""
     folder = Path(broker.log_dir, f"{topic.name}-0")
     return sorted(int(path.stem) for path in folder.glob("*.log"))
 
@@ -115,7 +108,7 @@ def test_compression(topic: Topic, key: str) -> None:
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             set_to(codec.name.lower())
             stored = wait_until(
-                lambda: _if(last_batch(topic, TEXT), lambda found: found.codec == codec)  # noqa: B023 - called here
+                lambda: last_batch(topic, TEXT), lambda found, codec=codec: found.codec == codec
             )
             assert stored.size_bytes < len(TEXT) // 4
             sent = build_batch([(NOW_MS, None, b"text " * 500, [])], codec=Codec.GZIP)
@@ -128,21 +121,14 @@ def test_compression(topic: Topic, key: str) -> None:
     assert last_batch(topic, TEXT).codec == Codec.NONE
 
 
-def _if(found: Any, condition: Callable[[Any], bool]) -> Any:
-    return found if condition(found) else None
-
-
 def test_compression_levels(topic: Topic) -> None:
-    """A topic that is compressed harder takes less room."""
+    """A higher compression level makes the stored batch smaller."""
     words = b" ".join(b"%d" % (n * n * 7919 % 10_007) for n in range(20_000))
-    sizes = {}
-    set_topic(topic, compression_type="gzip")
-    for level in ("1", "9"):
-        alter(topic.peer, TOPIC, topic.name, {"compression.gzip.level": level})
-        wait_until(lambda: last_batch(topic, batch_of(b"x")).codec == Codec.GZIP)
-        time.sleep(0.3)  # nothing tells when Kafka obeys the level
-        sizes[level] = last_batch(topic, batch_of(words)).size_bytes
-    assert sizes["9"] < sizes["1"]
+    set_topic(topic, compression_type="gzip", compression_gzip_level="1")
+    batch = batch_of(words)
+    fastest = wait_until(lambda: last_batch(topic, batch), lambda found: found.codec == Codec.GZIP)
+    set_topic(topic, compression_gzip_level="9")
+    wait_until(lambda: last_batch(topic, batch).size_bytes < fastest.size_bytes)
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
@@ -158,7 +144,7 @@ def test_timestamp_type(topic: Topic, key: str) -> None:
     assert topic.produce(old).log_append_time_ms == -1
     set_to("LogAppendTime")
     try:
-        stamped = wait_until(lambda: _if(topic.produce(old), lambda a: a.log_append_time_ms >= 0))
+        stamped = wait_until(lambda: topic.produce(old), lambda a: a.log_append_time_ms >= 0)
         (stored,) = batches_of(topic.fetch(stamped.base_offset).records)
         header = read_header(stored)
         assert header.timestamp_type == 1
@@ -172,17 +158,17 @@ def test_timestamp_bounds(topic: Topic) -> None:
     now_ms = int(time.time() * 1000)
     late = batch_of(b"x", timestamp=now_ms - HOUR_MS)
     early = batch_of(b"x", timestamp=now_ms + HOUR_MS // 2)
-    assert topic.produce(late).error_code == topic.produce(early).error_code == NONE
+    assert topic.produce(late).error_code == topic.produce(early).error_code == ErrorCode.NONE
     set_topic(topic, message_timestamp_before_max_ms="60000")
-    wait_until(lambda: topic.produce(late).error_code == INVALID_TIMESTAMP)
-    assert topic.produce(early).error_code == NONE
+    wait_until(lambda: topic.produce(late).error_code == ErrorCode.INVALID_TIMESTAMP)
+    assert topic.produce(early).error_code == ErrorCode.NONE
     set_topic(topic, message_timestamp_before_max_ms=None, message_timestamp_after_max_ms="60000")
-    wait_until(lambda: topic.produce(early).error_code == INVALID_TIMESTAMP)
-    assert topic.produce(late).error_code == NONE
+    wait_until(lambda: topic.produce(early).error_code == ErrorCode.INVALID_TIMESTAMP)
+    assert topic.produce(late).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
-def test_size_of_a_batch(topic: Topic, key: str) -> None:
+def test_max_message_bytes(topic: Topic, key: str) -> None:
     def set_to(value: str | None) -> None:
         if key == "topic":
             set_topic(topic, max_message_bytes=value)
@@ -190,31 +176,31 @@ def test_size_of_a_batch(topic: Topic, key: str) -> None:
             alter(topic.peer, BROKER, "", {"message.max.bytes": value})
 
     batch = batch_of_size(2_001)
-    assert topic.produce(batch).error_code == NONE
+    assert topic.produce(batch).error_code == ErrorCode.NONE
     set_to("2000")
     try:
-        wait_until(lambda: topic.produce(batch).error_code == MESSAGE_TOO_LARGE)
-        assert topic.produce(batch_of_size(2_000)).error_code == NONE
+        wait_until(lambda: topic.produce(batch).error_code == ErrorCode.MESSAGE_TOO_LARGE)
+        assert topic.produce(batch_of_size(2_000)).error_code == ErrorCode.NONE
     finally:
         set_to(None)
-    wait_until(lambda: topic.produce(batch).error_code == NONE)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
-def test_keys_that_a_compacted_topic_wants(topic: Topic) -> None:
-    assert topic.produce(batch_of(b"no key")).error_code == NONE
+def test_compacted_topic_requires_keys(topic: Topic) -> None:
+    assert topic.produce(batch_of(b"no key")).error_code == ErrorCode.NONE
     set_topic(topic, cleanup_policy="compact")
-    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == INVALID_RECORD)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == ErrorCode.INVALID_RECORD)
     keyed = build_batch([(NOW_MS, b"key", b"value", [])])
-    assert topic.produce(keyed).error_code == NONE
+    assert topic.produce(keyed).error_code == ErrorCode.NONE
     set_topic(topic, cleanup_policy=None)
-    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == NONE)
+    wait_until(lambda: topic.produce(batch_of(b"no key")).error_code == ErrorCode.NONE)
 
 
 @pytest.mark.parametrize("key", ["topic", "all-brokers"])
-def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> None:
+def test_segment_bytes(broker: RunningBroker, topic: Topic, key: str) -> None:
     batch = batch_of_size(400_000)
     for _ in range(3):
-        assert topic.produce(batch).error_code == NONE
+        assert topic.produce(batch).error_code == ErrorCode.NONE
     assert segments(broker, topic) == [0]
 
     def set_to(value: str | None) -> None:
@@ -226,25 +212,31 @@ def test_size_of_a_segment(broker: RunningBroker, topic: Topic, key: str) -> Non
     set_to(str(MIB))
     try:
         wait_until(
-            lambda: topic.produce(batch).error_code == NONE and len(segments(broker, topic)) > 1
+            lambda: (
+                topic.produce(batch).error_code == ErrorCode.NONE
+                and len(segments(broker, topic)) > 1
+            )
         )
         begun = segments(broker, topic)[-1]
         while topic.produce(batch).base_offset < begun + 2:
             pass
-        assert segments(broker, topic)[-1] == begun + 2  # two of them fit
+        assert segments(broker, topic)[-1] == begun + 2  # Two batches fit into a segment.
     finally:
         set_to(None)
 
 
-def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
+def test_segment_ms(broker: RunningBroker, topic: Topic) -> None:
     for seconds in range(3):
         made = batch_of(b"x", timestamp=NOW_MS + 1000 * seconds)
-        assert topic.produce(made).error_code == NONE
+        assert topic.produce(made).error_code == ErrorCode.NONE
     assert segments(broker, topic) == [0]
     set_topic(topic, segment_ms="500")
     later = (batch_of(b"x", timestamp=NOW_MS + 5000 + 1000 * n) for n in range(1000))
     wait_until(
-        lambda: topic.produce(next(later)).error_code == NONE and len(segments(broker, topic)) > 1
+        lambda: (
+            topic.produce(next(later)).error_code == ErrorCode.NONE
+            and len(segments(broker, topic)) > 1
+        )
     )
 
 
@@ -252,7 +244,9 @@ def test_age_of_a_segment(broker: RunningBroker, topic: Topic) -> None:
 def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
     set_topic(topic, segment_bytes=str(MIB), file_delete_delay_ms="0")
     old = batch_of_size(600_000, timestamp=NOW_MS - 2 * HOUR_MS)
-    wait_until(lambda: topic.produce(old).error_code == NONE and len(segments(broker, topic)) > 3)
+    wait_until(
+        lambda: topic.produce(old).error_code == ErrorCode.NONE and len(segments(broker, topic)) > 3
+    )
     assert earliest(topic) == 0
     value = str(MIB) if config == "retention.bytes" else str(HOUR_MS)
     alter(topic.peer, TOPIC, topic.name, {config: value})
@@ -260,12 +254,12 @@ def test_retention(broker: RunningBroker, topic: Topic, config: str) -> None:
     wait_until(lambda: segments(broker, topic)[0] == earliest(topic))
 
 
-def test_retention_of_every_topic(broker: RunningBroker, topic: Topic) -> None:
-    """A default of all brokers reaches the topics that are there, but for those that differ."""
+def test_cluster_wide_retention_default(broker: RunningBroker, topic: Topic) -> None:
+    """A cluster-wide default applies to existing topics, unless a topic overrides it."""
     other = Topic.create(topic.peer, "kept", 1, {"retention.ms": "-1"})
     old = batch_of(b"x", timestamp=NOW_MS - 2 * HOUR_MS)
     for each in (topic, other):
-        assert each.produce(old).error_code == NONE
+        assert each.produce(old).error_code == ErrorCode.NONE
     alter(topic.peer, BROKER, "", {"log.retention.ms": str(HOUR_MS)})
     try:
         wait_until(lambda: earliest(topic) == 1)

@@ -1,12 +1,10 @@
-"""A disk that takes no more, under a running broker: what is answered, and what goes on.
+"""Tests a running broker whose log directories fail.
 
-A limit on the size of files, set from outside on the running process, makes writes fail (EFBIG)
-without root and without mocks.
+A file size limit on the running process makes writes fail with EFBIG, without root or mocks.
 """
 
 import resource
 import sys
-import time
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,13 +12,17 @@ from pathlib import Path
 import pytest
 from harness.broker import RunningBroker, Software, target
 from harness.peer import Peer, Topic, batch_of, batch_of_size, records_of
+from harness.waiting import TIMEOUT_S
 
-STORAGE_ERROR = 56
+from minikafka.protocol.errors import ErrorCode
+
 LIMIT_BYTES = 300_000
 
 pytestmark = [
-    pytest.mark.skipif(target() is Software.APACHE, reason="the JVM has ideas of its own"),
-    pytest.mark.skipif(sys.platform != "linux", reason="prlimit is Linux's"),
+    pytest.mark.skipif(
+        target() is Software.APACHE, reason="the JVM handles the file size limit differently"
+    ),
+    pytest.mark.skipif(sys.platform != "linux", reason="prlimit exists only on Linux"),
 ]
 
 
@@ -33,15 +35,9 @@ def broker(tmp_path: Path) -> Iterator[RunningBroker]:
 
 
 @pytest.fixture
-def peer(broker: RunningBroker) -> Iterator[Peer]:
-    with Peer(broker.host, broker.port) as connected:
-        yield connected
-
-
-@pytest.fixture
 def spread(broker: RunningBroker, peer: Peer) -> tuple[Topic, int, int]:
-    """A topic, and two of its partitions that lie in different directories."""
-    while True:  # The controller draws the directories by lot.
+    """A topic, and two of its partitions that are in different directories."""
+    while True:  # Retry in case all partitions land in one directory.
         topic = Topic.create(peer, f"spread-{uuid.uuid4()}", 8)
         found = [
             [int(path.name.rsplit("-", 1)[1]) for path in parent.glob(f"{topic.name}-*")]
@@ -56,29 +52,29 @@ def limit_files(broker: RunningBroker, size: int) -> None:
 
 
 def fill(topic: Topic, partition: int) -> int:
-    """Produce until it fails; how many batches were taken."""
+    """Produce until a write fails, and return the number of accepted batches."""
     batch = batch_of_size(50_000)
     for count in range(20):
         answer = topic.produce(batch, partition=partition, acks=1)
         if answer.error_code:
-            assert answer.error_code == STORAGE_ERROR
+            assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
             assert (answer.base_offset, answer.log_start_offset) == (-1, -1)
             return count
-    raise AssertionError("it never failed")
+    raise AssertionError("no write failed")
 
 
-def test_one_directory_fails_and_the_other_goes_on(
+def test_other_directory_keeps_working_when_one_fails(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, failing, sound = spread
     topic.produce(batch_of(b"before"), partition=sound)
     limit_files(broker, LIMIT_BYTES)
     assert fill(topic, failing) == LIMIT_BYTES // 50_000
-    # Also for requests that do not take the short way, and for readers.
+    # Requests that bypass the fast path, and fetches, get the same error.
     for version, options in ((13, {"acks": -1}), (12, {"transactional_id": "t"})):
         answer = topic.produce(batch_of(b"x"), version, partition=failing, **options)
-        assert answer.error_code == STORAGE_ERROR
-    assert topic.fetch(0, partition=failing).error_code == STORAGE_ERROR
+        assert answer.error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert topic.fetch(0, partition=failing).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert topic.produce(batch_of(b"after"), partition=sound).base_offset == 1
     read = [record.value for record in records_of(topic.fetch(0, partition=sound).records)]
     assert read == [b"before", b"after"]
@@ -87,7 +83,7 @@ def test_one_directory_fails_and_the_other_goes_on(
     assert "Traceback" not in log
 
 
-def test_without_a_directory_the_broker_ends(
+def test_broker_exits_when_all_directories_have_failed(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, one, other = spread
@@ -96,13 +92,13 @@ def test_without_a_directory_the_broker_ends(
     fill(topic, other)
     assert topic.peer.is_closed()
     assert broker.process is not None
-    assert broker.process.wait(10) == 1
+    assert broker.process.wait(TIMEOUT_S) == 1
     log = broker.output_file.read_text()
     assert "no log directory is left" in log
     assert "Traceback" not in log
 
 
-def test_what_was_acknowledged_before_is_there_afterwards(
+def test_acknowledged_records_survive_a_directory_failure(
     broker: RunningBroker, spread: tuple[Topic, int, int]
 ) -> None:
     topic, failing, _ = spread
@@ -110,9 +106,8 @@ def test_what_was_acknowledged_before_is_there_afterwards(
     count = fill(topic, failing)
     broker.kill()
     broker.start()
-    deadline = time.perf_counter() + 10
     with Peer(broker.host, broker.port) as again:
         topic.peer = again
-        while (answer := topic.produce(batch_of(b"again"), partition=failing)).error_code == 6:
-            assert time.perf_counter() < deadline
-        assert (answer.error_code, answer.base_offset) == (0, count)
+        again.end_offset(topic.name, failing)  # This waits until the broker leads the partition.
+        answer = topic.produce(batch_of(b"again"), partition=failing)
+        assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, count)

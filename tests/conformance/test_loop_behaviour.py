@@ -1,12 +1,13 @@
-"""What code may rely on of an event loop: asyncio, uvloop and the simulated one must agree.
+"""The behaviour that asyncio, uvloop and the simulated event loop must have in common.
 
-Each case is a coroutine that asserts; it runs on every loop, on the simulated one with several
-seeds.
+Each case is a coroutine with assertions. It runs on every loop, and with several seeds on the
+simulated one.
 """
 
 import asyncio
 import contextvars
 import errno
+import inspect
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
@@ -23,7 +24,7 @@ HOST = "127.0.0.1"
 
 
 def run_on(kind: str, case: Case) -> None:
-    """Run a case to its end on one kind of loop."""
+    """Run a case on one kind of event loop."""
 
     async def bounded() -> None:
         async with asyncio.timeout(60):
@@ -40,7 +41,7 @@ def run_on(kind: str, case: Case) -> None:
 
 
 class Recorder(asyncio.Protocol):
-    """Keeps what it is told. `events` has made, data (once in a row), eof, lost, pause, resume."""
+    """A protocol that records its callbacks in `events`. Consecutive `data` events are merged."""
 
     def __init__(self) -> None:
         self.events: list[str] = []
@@ -78,7 +79,7 @@ class Recorder(asyncio.Protocol):
 
 
 class Buffered(asyncio.BufferedProtocol):
-    """Reads through a small buffer."""
+    """A protocol that reads through a small buffer."""
 
     def __init__(self) -> None:
         self.buffer = bytearray(100)
@@ -101,7 +102,7 @@ class Buffered(asyncio.BufferedProtocol):
 
 
 async def connect(server: Callable[[], P]) -> tuple[Recorder, P]:
-    """A connected pair: the client's protocol and the server's."""
+    """Open a connection, and return the protocols of the client and the server."""
     loop = asyncio.get_running_loop()
     accepted: list[P] = []
 
@@ -133,7 +134,7 @@ async def callbacks_keep_their_order() -> None:
     assert order == list(range(20))
 
 
-async def a_callback_made_by_a_callback_comes_after_those_there() -> None:
+async def nested_callback_runs_after_those_already_scheduled() -> None:
     loop, order = asyncio.get_running_loop(), list[str]()
     loop.call_soon(lambda: (order.append("a"), loop.call_soon(order.append, "c")))
     loop.call_soon(order.append, "b")
@@ -143,9 +144,17 @@ async def a_callback_made_by_a_callback_comes_after_those_there() -> None:
 
 async def timers_fire_in_the_order_of_their_time() -> None:
     loop, order = asyncio.get_running_loop(), list[int]()
-    for delay_ms in (60, 20, 40):
-        loop.call_later(delay_ms / 1000, order.append, delay_ms)
-    await eventually(lambda: len(order) == 3)
+
+    async def is_scheduled_without_a_stall() -> bool:
+        order.clear()
+        start = loop.time()
+        for delay_ms in (60, 20, 40):
+            loop.call_later(delay_ms / 1000, order.append, delay_ms)
+        scheduling_s = loop.time() - start
+        await eventually(lambda: len(order) == 3)
+        return scheduling_s < 0.01
+
+    await eventually(is_scheduled_without_a_stall)
     assert order == [20, 40, 60]
 
 
@@ -176,13 +185,13 @@ async def callbacks_run_in_the_context_given() -> None:
     loop = asyncio.get_running_loop()
     loop.call_soon(lambda: seen.append(variable.get()), context=context)
     loop.call_soon(lambda: seen.append(variable.get()))
-    await eventually(lambda: len(seen) == 2)  # on a busy machine the timer could overtake them
+    await eventually(lambda: len(seen) == 2)  # On a busy machine, the timer could overtake them.
     loop.call_later(0.002, lambda: seen.append(variable.get()), context=context)
     await eventually(lambda: len(seen) == 3)
     assert seen == ["given", "none", "given"]
 
 
-async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
+async def failing_callback_is_reported_and_the_loop_continues() -> None:
     loop, told = asyncio.get_running_loop(), list[dict[str, Any]]()
     loop.set_exception_handler(lambda _, context: told.append(context))
     loop.call_soon(lambda: 1 / 0)
@@ -190,7 +199,7 @@ async def a_failing_callback_is_told_and_the_loop_goes_on() -> None:
     assert isinstance(told[0]["exception"], ZeroDivisionError)
 
 
-async def a_timeout_cancels_what_it_bounds() -> None:
+async def timeout_cancels_the_enclosed_await() -> None:
     cancelled = False
     try:
         async with asyncio.timeout(0.01):
@@ -239,7 +248,7 @@ async def waiters_of_a_future_wake_in_their_order() -> None:
     assert order == [0, 1, 2, 3, 4]
 
 
-async def first_completed_leaves_the_others() -> None:
+async def first_completed_leaves_other_futures_pending() -> None:
     never = asyncio.get_running_loop().create_future()
     soon = asyncio.ensure_future(asyncio.sleep(0.002))
     done, pending = await asyncio.wait((never, soon), return_when=asyncio.FIRST_COMPLETED)
@@ -283,7 +292,7 @@ async def a_port_without_listener_refuses() -> None:
         await loop.create_connection(Recorder, HOST, port)
 
 
-async def a_port_that_is_only_taken_refuses_until_it_serves() -> None:
+async def bound_port_refuses_connections_until_it_serves() -> None:
     loop = asyncio.get_running_loop()
     listener = await loop.create_server(Recorder, HOST, 0, start_serving=False)
     port = listener.sockets[0].getsockname()[1]
@@ -315,7 +324,7 @@ async def a_cancelled_connect_leaves_no_connection() -> None:
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    # A later connection comes after whatever the first has left.
+    # This connection is accepted after any that the cancelled attempt has left behind.
     transport, _ = await loop.create_connection(Recorder, HOST, port)
     await eventually(lambda: any(each.made.done() for each in accepted))
     transport.close()
@@ -357,7 +366,7 @@ async def any_buffer_may_be_written() -> None:
     await server.lost
 
 
-async def a_buffered_protocol_is_asked_before_each_read() -> None:
+async def buffered_protocol_provides_a_buffer_before_each_read() -> None:
     client, server = await connect(Buffered)
     client.transport.write(b"x" * 250)
     await eventually(lambda: len(server.data) == 250)
@@ -415,7 +424,7 @@ async def a_peer_that_does_not_read_pauses_the_writer_within_write() -> None:
     await server.lost
 
 
-# -- ends -----------------------------------------------------------------------------------------
+# -- closing
 
 
 async def closing_sends_what_was_written() -> None:
@@ -452,7 +461,7 @@ async def connection_lost_is_not_called_within_close_or_abort() -> None:
         assert client.events == ["made", "lost"]
 
 
-async def nothing_is_delivered_after_the_own_close() -> None:
+async def nothing_is_delivered_after_a_local_close() -> None:
     client, server = await pair()
     server.transport.write(b"x" * 1000)
     client.transport.close()
@@ -470,7 +479,7 @@ async def writing_after_close_is_ignored() -> None:
     assert server.data == b""
 
 
-async def the_end_closes_unless_the_protocol_wants_otherwise() -> None:
+async def eof_closes_the_connection_by_default() -> None:
     client, server = await pair()
     client.transport.write_eof()
     assert await server.lost is None
@@ -478,7 +487,7 @@ async def the_end_closes_unless_the_protocol_wants_otherwise() -> None:
     assert server.events == ["made", "eof", "lost"]
 
 
-async def half_a_connection_carries_answers() -> None:
+async def half_closed_connection_can_still_send() -> None:
     class Late(Recorder):
         def eof_received(self) -> bool:
             super().eof_received()
@@ -521,7 +530,7 @@ async def a_peer_that_is_gone_is_noticed_by_the_writer() -> None:
     assert client.life()[-1] == "lost"
 
 
-async def streams_work_on_it() -> None:
+async def streams_work() -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(await reader.readline())
         await writer.drain()
@@ -540,7 +549,7 @@ async def streams_work_on_it() -> None:
 CASES: tuple[Case, ...] = tuple(
     found
     for name, found in list(globals().items())
-    if asyncio.iscoroutinefunction(found) and name not in ("eventually", "connect", "pair")
+    if inspect.iscoroutinefunction(found) and name not in ("eventually", "connect", "pair")
 )
 
 

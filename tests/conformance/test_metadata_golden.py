@@ -1,7 +1,7 @@
-"""Our controller beside the metadata log of a real Kafka 4.3.0: the same records, read and decided.
+"""The controller reads the metadata log of Apache Kafka 4.3.0 and makes the same decisions.
 
-The log was written by a broker+controller that was formatted, used, stopped and started again. Its
-directory lies beside the project in our own environment; elsewhere these tests are skipped.
+The log was written by a combined node that was formatted, used, stopped and restarted. It is in
+`../shared` next to the repository. Without it, these tests are skipped.
 """
 
 from __future__ import annotations
@@ -50,13 +50,13 @@ def batches() -> Iterator[MetadataBatch]:
 
 def feed(target: Any, batch: MetadataBatch) -> None:
     """Replay a batch into a loader or a controller."""
-    place = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
+    position = {"last_offset": batch.last_offset, "epoch": batch.epoch, "wall_ms": batch.wall_ms}
     if batch.records is None:
-        target.skip_control_batch(**place)
+        target.skip_control_batch(**position)
     elif isinstance(target, MetadataLoader):
-        target.replay_batch(batch.records, **place)
+        target.replay_batch(batch.records, **position)
     else:
-        target.replay(batch.records, **place)
+        target.replay(batch.records, **position)
 
 
 def image_before(offset: int) -> MetadataImage:
@@ -70,14 +70,14 @@ def image_before(offset: int) -> MetadataImage:
 
 
 def shown(records: Any) -> Counter[str]:
-    """The records without their order: much of Kafka's is that of a Java hash table."""
+    """Return the records as a multiset, because Kafka often writes them in hash order."""
     for record in records:
         if hasattr(record, "features"):
             record.features.sort(key=lambda feature: feature.name)
     return Counter(repr(record) for record in records)
 
 
-def test_every_record_comes_back_byte_for_byte() -> None:
+def test_every_record_is_reencoded_to_the_same_bytes() -> None:
     data = (GOLDEN / "00000000000000000000.log").read_bytes()
     kinds = set()
     for position, header in walk(data):
@@ -91,7 +91,7 @@ def test_every_record_comes_back_byte_for_byte() -> None:
 
 
 @pytest.mark.parametrize("end_offset", [46, 90])
-def test_our_snapshot_says_what_kafkas_says(end_offset: int) -> None:
+def test_snapshot_has_the_same_records_as_kafkas(end_offset: int) -> None:
     name = f"{end_offset:020d}-0000000001.checkpoint"
     theirs = Snapshot.decode((GOLDEN / name).read_bytes())
     ours = list(snapshot_records(image_before(end_offset)))
@@ -104,7 +104,7 @@ def test_our_snapshot_says_what_kafkas_says(end_offset: int) -> None:
 
 
 def controller_at(offset: int) -> ClusterController:
-    """A controller that has replayed Kafka's log up to `offset` (exclusive)."""
+    """Return a controller that has replayed Kafka's log up to, but not including, `offset`."""
     settings = BrokerSettings.parse(
         {
             "node.id": "1",
@@ -129,7 +129,7 @@ def controller_at(offset: int) -> ClusterController:
 
 
 def written(first: int, last: int) -> list[Any]:
-    """What Kafka wrote at these offsets, without no-ops."""
+    """Return the records that Kafka wrote from offset `first` to `last`, without no-op records."""
     found = []
     for batch in batches():
         base = batch.last_offset - len(batch.records or ()) + 1
@@ -150,7 +150,7 @@ def decide(controller: ClusterController, **wants: Any) -> list[Any]:
     return list(controller.decide(request, ControllerRequestContext(2, 0)).records)
 
 
-def test_a_broker_that_comes_back_gets_its_leaderships_as_from_kafka() -> None:
+def test_returning_broker_regains_leaderships_as_in_kafka() -> None:
     ours, theirs = decide(controller_at(118)), written(118, 138)
     assert shown(ours) == shown(theirs)
     assert (ours[0], ours[-1]) == (theirs[0], theirs[-1])

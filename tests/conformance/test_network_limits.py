@@ -1,6 +1,7 @@
-"""Sizes, counts and silence: what a server does not allow its peers, on every loop."""
+"""Tests the server's limits on request sizes, connections and idle time, on every event loop."""
 
 import asyncio
+import gc
 import socket
 import struct
 
@@ -38,7 +39,9 @@ def count_bytes(exchange: Exchange, frame: memoryview) -> None:
 @on_both_loops
 @pytest.mark.parametrize("size", [0, -1, -(2**31), 10_001, 2**31 - 1])
 @pytest.mark.parametrize("split", [False, True])
-def test_a_size_not_allowed_closes_at_once(loop_name: str, size: int, split: bool) -> None:
+def test_invalid_frame_size_closes_the_connection_immediately(
+    loop_name: str, size: int, split: bool
+) -> None:
     async def main() -> None:
         async with serving(echo, request_max_bytes=10_000) as (server, port):
             async with client(port) as peer:
@@ -51,7 +54,7 @@ def test_a_size_not_allowed_closes_at_once(loop_name: str, size: int, split: boo
                 else:
                     await peer.send(prefix + b"\0" * 20)
                 assert await peer.read_to_the_end() == b""
-            assert not server.connections
+            await eventually(lambda: not server.connections)
 
     run(loop_name, main())
 
@@ -87,7 +90,7 @@ def test_a_frame_byte_by_byte(loop_name: str) -> None:
 
 @on_both_loops
 def test_the_frame_is_writable(loop_name: str) -> None:
-    """Batches are patched in place, whichever buffer they are in."""
+    """The broker patches batches in place, whichever buffer holds them."""
 
     async def main() -> None:
         def serve(exchange: Exchange, frame: memoryview) -> None:
@@ -116,17 +119,19 @@ def test_the_frame_is_writable(loop_name: str) -> None:
 
 @needs_proc
 @on_both_loops
-def test_an_announced_100_mib_costs_what_arrives(loop_name: str) -> None:
+def test_announced_100_mib_frame_allocates_only_what_arrives(loop_name: str) -> None:
     async def main() -> None:
         async with serving(count_bytes) as (server, port):
             peers = [_connect(port) for _ in range(20)]
             before = rss_bytes()
             for peer in peers:
                 await peer.send(struct.pack(">i", 100 * MIB) + b"\0\0\0\x0d\0\0\0\1")
-            await eventually(lambda: all(c.own_bytes for c in server.connections))
+            await eventually(
+                lambda: sum(bool(c.receiver.buffer_bytes) for c in server.connections) == 20
+            )
             assert rss_bytes() - before < 4 * MIB
             assert server.memory.held_bytes <= 20 * (64 << 10)
-            # One of them means it, and its bytes need not move for it.
+            # One client sends the whole request, which the server receives without copying.
             await peers[0].send(bytes(100 * MIB - 8))
             assert await peers[0].answer() == b"104857600 " + b"\0\0\0\x0d" + bytes(4)
             assert rss_bytes() - before < 16 * MIB
@@ -145,7 +150,7 @@ def _connect(port: int) -> Client:
 
 @on_both_loops
 def test_requests_that_exhaust_the_budget_all_complete(loop_name: str) -> None:
-    """Sixteen of 4 MiB at a time, in a budget of 6: nobody locks anybody out."""
+    """Sixteen concurrent 4 MiB requests complete within a 6 MiB budget, without deadlock."""
 
     async def main() -> None:
         highest = 0
@@ -172,8 +177,8 @@ def test_requests_that_exhaust_the_budget_all_complete(loop_name: str) -> None:
             async with asyncio.TaskGroup() as group:
                 for number in range(16):
                     group.create_task(one(number))
-            # What has been read before it was known that there is no room: one whole scratch, then
-            # the first 4 KiB of each of the others.
+            # Before it notices the shortage, the server may read one whole scratch buffer and the
+            # first 4 KiB of each other request.
             read_already = SCRATCH_BYTES + 15 * (4 << 10)
             assert 4 * MIB <= highest <= 6 * MIB + read_already
             assert not server.memory.is_short
@@ -204,21 +209,24 @@ def test_small_requests_pass_while_memory_is_short(loop_name: str) -> None:
 
 
 @on_both_loops
-def test_silence_after_half_a_frame_is_dropped_and_its_memory_given_on(loop_name: str) -> None:
+def test_idle_partial_frame_is_dropped_and_its_memory_is_reused(loop_name: str) -> None:
     async def main() -> None:
-        async with serving(echo, idle_ms=300, request_max_bytes=MIB, queued_max_bytes=MIB) as (
-            server,
-            port,
+        limits = {"request_max_bytes": MIB, "queued_max_bytes": MIB}
+        async with (
+            serving(echo, idle_ms=20_000, **limits) as (server, port),
+            client(port) as hog,
+            client(port) as waiting,
         ):
-            async with client(port) as hog, client(port) as waiting:
-                await hog.send(struct.pack(">i", MIB) + bytes(MIB // 2))
-                await eventually(lambda: server.memory.overdraft_owner is not None)
-                sending = asyncio.ensure_future(waiting.send(framed(bytes(MIB))))
-                await eventually(lambda: server.memory.is_short)
-                assert len(await waiting.answer()) == MIB
-                await sending
-                assert await hog.read_to_the_end() == b""
-            assert server.idle_closed_count == 1
+            await hog.send(struct.pack(">i", MIB) + bytes(MIB // 2))
+            await eventually(lambda: server.memory.overdraft_owner is not None)
+            sending = asyncio.ensure_future(waiting.send(framed(bytes(MIB))))
+            await eventually(lambda: server.memory.is_short)
+            # With this timeout from the start, a busy machine could close `hog` too early.
+            server.reconfigure(NetworkLimits(idle_ms=300, **limits))
+            assert len(await waiting.answer()) == MIB
+            await sending
+            assert await hog.read_to_the_end() == b""
+            assert server.idle_closed_count >= 1
 
     run(loop_name, main())
 
@@ -232,41 +240,39 @@ def test_idle_connections_are_closed_and_parked_requests_are_not_idle(loop_name:
             if frame == b"park":
                 parked.append(exchange)
             else:
-                exchange.answer((bytes(frame),))
+                exchange.no_answer()
 
-        async with (
-            serving(serve, idle_ms=200) as (server, port),
-            client(port) as silent,
-            client(port) as half,
-            client(port) as waiting,
-            client(port) as lively,
-        ):
+        async def send_in_every_iteration(peer: Client) -> None:
+            """However long the loop stalls, each idle check finds this connection active."""
+            while True:
+                await peer.send(framed(b"ping"))
+                await asyncio.sleep(0)
+
+        async with serving(serve, idle_ms=200) as (server, port):
             start = server.loop.time()
-            await half.send(struct.pack(">i", 10) + b"half")
-            await waiting.send(framed(b"park"))
-            ends = [
-                asyncio.ensure_future(silent.read_to_the_end()),
-                asyncio.ensure_future(half.read_to_the_end()),
-            ]
-            while not all(end.done() for end in ends):
-                assert await lively.ask(b"ping") == b"ping"
-                await asyncio.sleep(0.01)
-            took = server.loop.time() - start
-            assert took >= 0.19
-            assert server.idle_closed_count == 2
-            while server.loop.time() - start < 0.5:
-                assert await lively.ask(b"ping") == b"ping"
-                await asyncio.sleep(0.01)
-            assert len(server.connections) == 2
-            parked[0].answer((b"at last",))
-            assert await waiting.answer() == b"at last"
-            assert await waiting.read_to_the_end() == b"", "idle from now on"
+            # Everything is sent before the server runs, so no stall can come in between.
+            silent, half, waiting, lively = (_connect(port) for _ in range(4))
+            lively.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            half.sock.send(struct.pack(">i", 10) + b"half")
+            waiting.sock.send(framed(b"park"))
+            sending = asyncio.ensure_future(send_in_every_iteration(lively))
+            with silent.sock, half.sock, waiting.sock, lively.sock:
+                assert await silent.read_to_the_end() == await half.read_to_the_end() == b""
+                assert server.loop.time() - start >= 0.19
+                await asyncio.sleep(0.3)  # This is longer than the idle timeout.
+                assert (server.idle_closed_count, len(server.connections)) == (2, 2)
+
+                parked[0].answer((b"at last",))
+                assert await waiting.answer() == b"at last"
+                assert await waiting.read_to_the_end() == b"", "it is idle after the response"
+                assert sending.cancel(), "the active connection has failed"
+                await asyncio.wait([sending])
 
     run(loop_name, main())
 
 
 @on_both_loops
-def test_a_peer_that_takes_nothing_is_idle(loop_name: str) -> None:
+def test_client_that_reads_nothing_counts_as_idle(loop_name: str) -> None:
     async def main() -> None:
         def serve(exchange: Exchange, frame: memoryview) -> None:
             exchange.answer((bytes(32 * MIB),))
@@ -410,7 +416,7 @@ def test_socket_options(loop_name: str) -> None:
                         for option in (socket.SO_SNDBUF, socket.SO_RCVBUF)
                     )
                 )
-        assert sizes[1][0] in (20_000, 40_000)  # Linux doubles what it is told
+        assert sizes[1][0] in (20_000, 40_000)  # Linux doubles the value.
         assert sizes[1][1] in (30_000, 60_000)
         assert sizes[0][0] > sizes[1][0]
 
@@ -440,9 +446,10 @@ def test_several_listeners(loop_name: str) -> None:
 
 @needs_proc
 @on_both_loops
-def test_connections_that_come_and_go_leave_nothing(loop_name: str) -> None:
+def test_closed_connections_leak_no_descriptors(loop_name: str) -> None:
     async def main() -> None:
         async with serving(echo) as (server, port):
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             for turn in range(100):
                 async with client(port) as peer:

@@ -1,6 +1,7 @@
-"""Small answers with regions: by every path the same bytes."""
+"""Small responses with file regions arrive unchanged on every send path."""
 
 import asyncio
+import gc
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -16,7 +17,7 @@ SMALL = 49_767  # three batches of 16 KiB
 
 
 def small_parts(file: LocalFile, number: int) -> Sequence[Part]:
-    """Answers as those to fetches, of changing sizes and places."""
+    """Return the parts of a fetch-like response whose size and position depend on `number`."""
     region = file.region(number * 12_345, SMALL + number)
     head = b"head %d" % number
     return (head, region, b"tail") if number % 3 else (head, region)
@@ -30,7 +31,7 @@ def small_content(number: int) -> bytes:
 
 @every_way
 def test_small_answers_to_a_slow_reader(loop_name: str, send_path: str, file: LocalFile) -> None:
-    """Many in flight: some leave at once, some in part, some wait behind them."""
+    """With many responses in flight, some are sent whole, some in part, and some must wait."""
 
     async def main() -> None:
         async with (
@@ -52,7 +53,7 @@ def test_small_answers_to_a_slow_reader(loop_name: str, send_path: str, file: Lo
 
 @needs_proc
 @every_way
-def test_a_reset_between_small_answers_hurts_nobody_else(
+def test_reset_between_small_responses_does_not_affect_other_clients(
     loop_name: str, send_path: str, file: LocalFile
 ) -> None:
     async def main() -> None:
@@ -61,6 +62,7 @@ def test_a_reset_between_small_answers_hurts_nobody_else(
             client(port) as other,
         ):
             assert await other.ask(OTHER + b"\1") == small_content(1)
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             for turn in range(10):
                 async with client(port, buffers=32768) as peer:

@@ -1,4 +1,4 @@
-"""Our schemas, field by field, against the JSON schemas that Kafka 4.3 ships."""
+"""Compares minikafka's message schemas field by field with the JSON schemas of Kafka 4.3."""
 
 import json
 import re
@@ -53,9 +53,9 @@ def common(a: Range, b: Range) -> Range:
 
 
 def default_of(field: dict[str, Any], nullable: bool) -> Any:
-    """A schema's default in one form: JSON null counts as none given, the text "null" as null.
+    """Normalize a field's default. JSON null means no default, and the string "null" means null.
 
-    Records have none; ours is null where that can be written, else empty.
+    Records fields have no default in Kafka. minikafka uses null if allowed, and otherwise no bytes.
     """
     given, kind = field.get("default"), field["type"]
     if given == "null" or (kind == "records" and nullable):
@@ -148,7 +148,7 @@ def test_every_schema_has_a_class_and_no_class_lacks_a_schema() -> None:
     assert {schema["name"] for schema in read_schemas()} == set(message_classes())
 
 
-def test_the_api_table_is_the_schemas() -> None:
+def test_api_table_matches_the_schemas() -> None:
     requests = {s["apiKey"]: s for s in read_schemas() if s["type"] == "request"}
     assert set(requests) == set(ApiKey)
     for key in ApiKey:

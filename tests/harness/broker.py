@@ -1,7 +1,7 @@
-"""A broker as a child process: started from a server.properties, killed, stopped, started again.
+"""Runs a broker as a child process that tests can kill, stop and restart.
 
-The same class starts minikafka and Apache Kafka with the same file, so that a test can be shown to
-be right against the original, and a benchmark gives both the same work.
+The same class starts minikafka or Apache Kafka from the same `server.properties`. A test can
+therefore be validated against Apache Kafka, and a benchmark gives both the same work.
 """
 
 import base64
@@ -18,9 +18,10 @@ from collections.abc import Callable, Mapping
 from enum import Enum
 from functools import cache
 from pathlib import Path
-from typing import Self
+from typing import NamedTuple, Self
 
 from harness import apache
+from harness.waiting import TIMEOUT_S, WaitTimedOut, wait_until
 from harness.wire import Wire
 
 PROJECT = Path(__file__).parents[2]
@@ -32,29 +33,35 @@ class Software(Enum):
 
 
 class BrokerDied(Exception):
-    """The process ended by itself or never answered; the message shows the end of its log."""
+    """The broker exited unexpectedly or did not respond.
+
+    The message includes the end of its log.
+    """
 
 
 def target() -> Software:
-    """What the suites run against: minikafka unless MINIKAFKA_INTEROP_TARGET=kafka."""
+    """Return the software under test: minikafka, unless MINIKAFKA_INTEROP_TARGET is `kafka`."""
     return Software(os.environ.get("MINIKAFKA_INTEROP_TARGET", "minikafka"))
 
 
-# Below the range from which the kernel takes ports for outgoing connections: a broker that is
-# restarted finds its port free, whatever clients have connected meanwhile.
+# These ports are below the kernel's ephemeral range, so no outgoing connection can take the port of
+# a broker that is restarting.
 LISTENING_PORTS = range(12_000, 32_000)
 _handed_out: set[int] = set()
 
 
 @cache
 def _reservations() -> int:
-    """A file in which every test process locks one byte for each of its ports, until it ends."""
+    """Open the file in which test processes reserve ports.
+
+    A process locks the byte at each of its port numbers, and keeps the locks until it exits.
+    """
     path = Path(tempfile.gettempdir(), f"minikafka-test-ports-{os.getuid()}")
     return os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
 
 
 def free_port() -> int:
-    """A port that nobody listens on, and that no other test has for a broker that is down."""
+    """Reserve and return a port that is neither in use nor reserved by another test."""
     while True:
         port = secrets.choice(LISTENING_PORTS)
         if reserve_port(port):
@@ -62,7 +69,7 @@ def free_port() -> int:
 
 
 def reserve_port(port: int) -> bool:
-    """Whether this port is free in that sense; then it is the caller's."""
+    """Reserve `port` for this process. Return False if it is in use or already reserved."""
     if port in _handed_out:
         return False
     with socket.socket() as probe:
@@ -76,7 +83,7 @@ def reserve_port(port: int) -> bool:
 
 
 def new_id() -> str:
-    """An id as Kafka writes it, for a cluster or a directory; tools take a leading dash amiss."""
+    """Return a random cluster or directory id. Tools would mistake a leading dash for an option."""
     while True:
         made = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         if not made.startswith("-"):
@@ -84,8 +91,10 @@ def new_id() -> str:
 
 
 def _environment() -> dict[str, str]:
-    """Without Kafka's variables, which would be settings, and with the bytecode that an installed
-    program has: compiling it anew costs each start 0.12 s.
+    """Return the environment for a broker process.
+
+    KAFKA_ variables are removed because the broker would read them as settings. Bytecode caching is
+    enabled because compiling adds 0.12 s to every start.
     """
     return {
         name: value
@@ -94,11 +103,19 @@ def _environment() -> dict[str, str]:
     }
 
 
-class RunningBroker:
-    """One node, broker and controller, on fixed ports of the loopback with data in a directory.
+class Listener(NamedTuple):
+    """An additional listener of a node."""
 
-    It owns the child process and its `server.properties`; the log directory outlives the process,
-    so `kill()` followed by `start()` is a restart on the same data and the same port.
+    name: str
+    port: int
+    protocol: str = "PLAINTEXT"
+
+
+class RunningBroker:
+    """A combined broker and controller process on fixed loopback ports.
+
+    The log directory outlives the process, so `kill()` followed by `start()` restarts the node with
+    the same data and ports.
     """
 
     jvm_flags: tuple[str, ...] = apache.SERVER_FLAGS
@@ -113,7 +130,7 @@ class RunningBroker:
         host: str = "127.0.0.1",
         packages: Path = PROJECT,
     ) -> None:
-        """`packages` is the directory with the package `minikafka` that is started."""
+        """`packages` is the directory that contains the `minikafka` package to run."""
         self.directory = directory
         self.packages = packages
         self.software = software or target()
@@ -129,20 +146,17 @@ class RunningBroker:
         self.configure(settings or {})
 
     def configure(self, settings: Mapping[str, str]) -> None:
-        """Write `server.properties` anew, for the next start."""
+        """Rewrite `server.properties`. The settings take effect at the next start."""
         self.properties_file.write_text(
             "".join(f"{key}={value}\n" for key, value in self._settings(settings).items())
         )
 
     def _settings(self, overrides: Mapping[str, str]) -> dict[str, str]:
         settings = {
-            "process.roles": "broker,controller",
+            **listener_settings(self),
             "node.id": str(self.node_id),
             "controller.quorum.voters": f"{self.node_id}@{self.host}:{self.controller_port}",
             "controller.listener.names": "CONTROLLER",
-            "listeners": f"PLAINTEXT://{self.host}:{self.port},"
-            f"CONTROLLER://{self.host}:{self.controller_port}",
-            "advertised.listeners": f"PLAINTEXT://{self.host}:{self.port}",
             "inter.broker.listener.name": "PLAINTEXT",
             "log.dirs": str(self.log_dir),
             "offsets.topic.replication.factor": "1",
@@ -176,7 +190,10 @@ class RunningBroker:
         return Wire(self.host, self.port)
 
     def format(self) -> float:
-        """What Kafka's users do by hand with kafka-storage, in seconds; minikafka needs none."""
+        """Format Apache Kafka's log directory with kafka-storage, and return the seconds it took.
+
+        minikafka needs no formatting, so this returns 0 for it.
+        """
         if self.software is Software.MINIKAFKA or (self.log_dir / "meta.properties").exists():
             return 0.0
         cluster_id = new_id()
@@ -193,22 +210,22 @@ class RunningBroker:
         return time.perf_counter() - started
 
     def start(self, timeout_s: float = 60, *, until_listed: bool = True) -> float:
-        """Start the process; returns the seconds from exec to the first answered ApiVersions.
+        """Start the broker, and return the seconds until its first ApiVersions response.
 
-        By default it also waits, uncounted, until the broker lists itself in Metadata.
+        With `until_listed`, also wait until the broker lists itself in Metadata. That time is not
+        counted.
         """
         started = time.perf_counter()
         self.spawn()
-        deadline = started + timeout_s
-        self._until_answered("ApiVersions", Wire.api_versions, deadline)
+        self._wait_for_response("ApiVersions", Wire.api_versions, timeout_s)
         elapsed = time.perf_counter() - started
         if until_listed:
-            self._until_answered("Metadata with a broker", Wire.broker_ids, deadline)
+            self._wait_for_response("Metadata", Wire.broker_ids, timeout_s)
         return elapsed
 
     def spawn(self) -> None:
-        """Start the process and wait for nothing."""
-        assert self.process is None, "the broker is running"
+        """Start the process without waiting for it to respond."""
+        assert self.process is None, "the broker is already running"
         with self.output_file.open("ab") as output:
             self.process = subprocess.Popen(
                 self._command(),
@@ -216,7 +233,7 @@ class RunningBroker:
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 env=_environment(),
-                cwd=self.packages,  # `python -m` finds them there, installed or not.
+                cwd=self.packages,  # `python -m` imports from here, installed or not.
             )
 
     def _command(self) -> list[str]:
@@ -224,36 +241,44 @@ class RunningBroker:
             return apache.server_command(self.properties_file, self.jvm_flags)
         return [sys.executable, "-m", "minikafka.broker", str(self.properties_file)]
 
-    def _until_answered(
-        self, what: str, question: Callable[[Wire], object], deadline: float
+    def _wait_for_response(
+        self, api: str, send: Callable[[Wire], object], timeout_s: float
     ) -> None:
-        assert self.process is not None
-        while True:
-            try:
-                with Wire(self.host, self.port) as wire:
-                    if question(wire):
-                        return
-            except OSError:
-                pass  # Not listening yet, or not ready and closing.
-            if self.process.poll() is not None or time.perf_counter() > deadline:
-                state = f"exit code {self.process.poll()}"
-                self.kill()
-                raise BrokerDied(f"no answer to {what} ({state}):\n{self.output_tail()}")
-            time.sleep(0.002)
+        process = self.process
+        assert process is not None
+
+        def has_responded() -> bool:
+            if process.poll() is not None:
+                raise BrokerDied
+            with self.connect() as wire:
+                return bool(send(wire))
+
+        try:
+            # A node that is starting refuses or closes connections.
+            wait_until(has_responded, timeout_s=timeout_s, interval_s=0.002, tolerate=OSError)
+        except (BrokerDied, WaitTimedOut):
+            state = f"exit code {process.poll()}"
+            self.kill()
+            raise BrokerDied(
+                f"the broker did not respond to {api} ({state}):\n{self.output_tail()}"
+            ) from None
 
     def output_tail(self, lines: int = 40) -> str:
         text = self.output_file.read_text(errors="replace") if self.output_file.exists() else ""
         return "\n".join(text.splitlines()[-lines:])
 
     def kill(self) -> None:
-        """SIGKILL: nothing is flushed, closed or said. Also the quick way to end a test."""
+        """Kill the process with SIGKILL, so that it flushes and closes nothing."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()
             self.process = None
 
-    def stop(self, timeout_s: float = 30) -> int:
-        """SIGTERM and wait; returns the exit code. Raises BrokerDied when it does not end."""
+    def stop(self, timeout_s: float = TIMEOUT_S) -> int:
+        """Send SIGTERM and return the exit status.
+
+        Raises BrokerDied if the process does not exit.
+        """
         assert self.process is not None, "the broker is not running"
         self.process.terminate()
         try:
@@ -261,10 +286,50 @@ class RunningBroker:
         except subprocess.TimeoutExpired:
             self.kill()
             tail = self.output_tail()
-            raise BrokerDied(f"still running {timeout_s} s after SIGTERM:\n{tail}") from None
+            raise BrokerDied(
+                f"the broker still runs {timeout_s} s after SIGTERM:\n{tail}"
+            ) from None
         self.process = None
         return code
 
     def assert_alive(self) -> None:
         assert self.process is not None
         assert self.process.poll() is None, self.output_tail()
+
+
+def listener_settings(
+    node: RunningBroker,
+    *extra: Listener,
+    roles: str = "broker,controller",
+    controller_protocol: str = "PLAINTEXT",
+) -> dict[str, str]:
+    """Return the settings for the node's roles and listeners.
+
+    A broker has the listener PLAINTEXT and the `extra` ones. A controller has CONTROLLER.
+    """
+
+    def urls(listeners: list[Listener]) -> str:
+        return ",".join(f"{each.name}://{node.host}:{each.port}" for each in listeners)
+
+    for_clients = [Listener("PLAINTEXT", node.port), *extra]
+    controller = [Listener("CONTROLLER", node.controller_port, controller_protocol)]
+    every = for_clients + controller
+    bound = {"broker": for_clients, "controller": controller, "broker,controller": every}[roles]
+    settings = {
+        "process.roles": roles,
+        "listeners": urls(bound),
+        "advertised.listeners": urls(controller if roles == "controller" else for_clients),
+    }
+    if extra or controller_protocol != "PLAINTEXT":
+        protocols = ",".join(f"{each.name}:{each.protocol}" for each in every)
+        settings["listener.security.protocol.map"] = protocols
+    return settings
+
+
+def wait_for_output(node: RunningBroker, text: str) -> str:
+    """Wait until the node's log contains `text`, and return the whole log."""
+    return wait_until(
+        lambda: node.output_file.read_text(errors="replace"),
+        lambda output: text in output,
+        what=f"{text!r} in the log",
+    )

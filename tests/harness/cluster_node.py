@@ -1,4 +1,4 @@
-"""One node of a cluster: minikafka or Apache Kafka, as it was last told, on its own directory."""
+"""A cluster node that runs minikafka or Apache Kafka as a child process."""
 
 import signal
 import subprocess
@@ -10,11 +10,11 @@ from harness import apache
 from harness.broker import PROJECT, BrokerDied, RunningBroker, Software, new_id
 from harness.peer import Peer
 
-ANSWER_S = 3.0
+RESPONSE_TIMEOUT_S = 3.0
 
 
 class Node(RunningBroker):
-    """One node of a cluster. `launcher` is put before its command, to run it elsewhere."""
+    """One node of a cluster. `launcher` is a command prefix, for example to enter a namespace."""
 
     def __init__(
         self,
@@ -30,8 +30,8 @@ class Node(RunningBroker):
         self.paused = False
 
     @property
-    def answers(self) -> bool:
-        """Whether there is a process that could."""
+    def is_running(self) -> bool:
+        """Whether the node's process is running and not paused."""
         return self.process is not None and not self.paused and self.process.poll() is None
 
     @property
@@ -43,7 +43,10 @@ class Node(RunningBroker):
         return f"{self.node_id}@{self.controller_address}"
 
     def format_for(self, cluster_id: str, voters: str | None, *options: str) -> None:
-        """Format by the software's own tool; `voters`: the first ones of a dynamic quorum."""
+        """Format the node with its software's storage tool.
+
+        `voters` lists the initial controllers of a dynamic quorum.
+        """
         arguments = ["format", "--cluster-id", cluster_id, "--config", str(self.properties_file)]
         arguments += options
         if voters is not None:
@@ -57,7 +60,7 @@ class Node(RunningBroker):
             raise BrokerDied(f"format: {done.stdout.decode()}{done.stderr.decode()}")
 
     def pause(self) -> None:
-        """SIGSTOP: it neither answers nor closes anything."""
+        """Send SIGSTOP. The node stops responding, but its connections stay open."""
         self.signal(signal.SIGSTOP)
         self.paused = True
 
@@ -73,7 +76,7 @@ class Node(RunningBroker):
         assert self.process is not None
         self.process.send_signal(number)
 
-    def peer(self, timeout_s: float = ANSWER_S) -> Peer:
+    def peer(self, timeout_s: float = RESPONSE_TIMEOUT_S) -> Peer:
         return Peer(self.host, self.port, timeout_s)
 
     def _command(self) -> list[str]:

@@ -1,18 +1,19 @@
-"""Members of consumer groups, one process each, by every client nobody here wrote.
+"""Runs consumer group members as processes, with any of the third-party clients.
 
-`LIBRARIES` names the clients, `Member` starts one of them and watches it. The programs live in
-`tests/interop/members`, one per language; they take the same arguments and commands and say the
-same events, described in `go/main.go` there. kcat knows neither, so `KcatMember` understands it.
+`LIBRARIES` lists the clients, and `Member` starts and observes one process. The programs are in
+`tests/interop/members`, one per language. They share the arguments, commands and events that
+`go/main.go` describes. `KcatMember` adapts kcat to the same interface.
 """
 
 import re
 import signal
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from harness import go, java_programs, kcat, node
-from harness.client_process import PATIENCE_S, ClientProcess, python_command
+from harness.client_process import ClientProcess, python_command, wait_for_clients
+from harness.waiting import TIMEOUT_S
 
 HEARTBEAT_MS = 500
 
@@ -28,13 +29,13 @@ _SECURITY = {
 
 
 class Library(NamedTuple):
-    """A client library, used with its own default assignor."""
+    """A client library and its default assignor."""
 
     name: str
     program: Callable[[], list[str]]
     assignor: str
-    static: bool = True  # Whether it knows group.instance.id (KIP-345).
-    # Whether it goes on as the member it was when its broker was away for a moment.
+    static: bool = True  # Whether it supports group.instance.id (KIP-345).
+    # Whether the client keeps its member id across a short broker outage.
     keeps_member_id: bool = True
 
 
@@ -60,17 +61,22 @@ LIBRARIES = (
         node.command,
         "RoundRobinAssigner",
         static=False,
-        # With no broker to be had it ends its consumer and begins another one.
+        # When no broker is reachable, kafkajs stops its consumer and starts a new one.
         keeps_member_id=False,
     ),
     Library("java", lambda: java_programs.command("Member"), "range"),
 )
-# Not a foreign one: for where it has to stand what the others stand.
+# Some tests also run minikafka's own SDK, to hold it to the same standard.
 OUR_SDK = Library("minikafka", _python, "cooperative-sticky")
 
 
+PYTHON_LIBRARIES = ("confluent-kafka", "aiokafka", "kafka-python")
+CONSUMER_PROTOCOL = "confluent-kafka-848"
+"""confluent-kafka with the KIP-848 protocol, in which the broker sets the session timeout."""
+
+
 class Member(ClientProcess):
-    """One member: its process, and what it has said so far."""
+    """A group member process and the events that it has reported so far."""
 
     def __init__(
         self,
@@ -101,37 +107,43 @@ class Member(ClientProcess):
 
     @property
     def owned(self) -> frozenset[int] | None:
-        """The partitions it has now, None before it was first told."""
-        told = self._said("owns")
+        """The partitions that the member owns now, or None before its first assignment."""
+        told = self._events_of("owns")
         return frozenset(told[-1]["partitions"]) if told else None
 
     @property
     def changes_count(self) -> int:
-        """How often what it has was changed, be it to the same."""
-        return len(self._said("owns"))
+        """The number of assignments and revocations so far, even those that changed nothing."""
+        return len(self._events_of("owns"))
 
     @property
     def read(self) -> list[Read]:
-        """The records, in the order they came."""
-        records = self._said("record")
+        """The records that the member has consumed, in order."""
+        records = self._events_of("record")
         return [Read(each["partition"], each["offset"], each["value"]) for each in records]
 
     def commit(self) -> bool:
-        """Have it commit all it has read, and wait; False if that is refused in a rebalance."""
+        """Commit all consumed records.
+
+        Return False if the commit is rejected, as in a rebalance.
+        """
         return bool(self.ask("commit", "committed", "refused")["event"] == "committed")
 
     def leave(self) -> None:
-        """Have it close its consumer and end; a static member tells nobody."""
-        self._command("leave")
-        self._ended()
-        assert self._said("left"), self.story()
+        """Close the consumer and wait for the process to exit.
 
-    def story(self) -> str:
-        return f"{super().story()}, owns {self.owned}"
+        A static member stays in the group.
+        """
+        self._command("leave")
+        self._wait_for_exit()
+        assert self._events_of("left"), self.diagnostics()
+
+    def diagnostics(self) -> str:
+        return f"{super().diagnostics()}, owns {self.owned}"
 
 
 class KcatMember(Member):
-    """kcat -G: it commits by itself all the time, leaves on SIGTERM and tells in its own words."""
+    """A member run by `kcat -G`, which commits automatically and leaves on SIGTERM."""
 
     _REBALANCED = re.compile(r"% Group \S+ rebalanced \(memberid [^)]*\): (assigned|revoked)(.*)")
     _PARTITION = re.compile(r" \[(\d+)\]")
@@ -152,29 +164,32 @@ class KcatMember(Member):
             arguments += ["-X", f"{key}={value}"]
         return [*arguments, "-G", settings["group"], settings["topic"]]
 
-    def _heard(self, line: str) -> None:
+    def _on_stdout_line(self, line: str) -> None:
         partition, offset, value = line.split(maxsplit=2)
         record = {"partition": int(partition), "offset": int(offset), "value": value.rstrip()}
         self.events.append({"event": "record"} | record)
 
-    def _heard_error(self, line: str) -> None:
-        super()._heard_error(line)
+    def _on_stderr_line(self, line: str) -> None:
+        super()._on_stderr_line(line)
         if (found := self._REBALANCED.match(line)) is not None:
             has = self._PARTITION.findall(found[2]) if found[1] == "assigned" else []
             self.events.append({"event": "owns", "partitions": list(map(int, has))})
 
     def commit(self) -> bool:
-        """It does so every tenth of a second."""
+        """Do nothing, because kcat commits every 100 ms."""
         return True
 
     def leave(self) -> None:
         self.process.send_signal(signal.SIGTERM)
-        self._ended()
-        assert self.process.returncode == 0, self.story()
+        self._wait_for_exit()
+        assert self.process.returncode == 0, self.diagnostics()
 
 
 def librdkafka_security(given: dict[str, str]) -> dict[str, str]:
-    """Its properties for a member's arguments. It makes its unsigned tokens itself."""
+    """Translate a member's security arguments into librdkafka properties.
+
+    For OAUTHBEARER, librdkafka creates its own unsigned tokens.
+    """
     found = {key: given[argument] for key, argument in _SECURITY.items() if argument in given}
     if given.get("mechanism") == "OAUTHBEARER":
         found["enable.sasl.oauthbearer.unsecure.jwt"] = "true"
@@ -186,20 +201,31 @@ def member_class(library: Library) -> type[Member]:
     return KcatMember if library.name == "kcat" else Member
 
 
-def share(
-    members: Iterable[Member],
-    partitions: int,
-    sizes: Sequence[int],
-    timeout_s: float = PATIENCE_S,
+def start_python_member(
+    client: str,
+    bootstrap: str,
+    group: str,
+    topic: str,
+    instance: str | None = None,
+    session_ms: int = 45_000,
+) -> Member:
+    """Start a member that uses one of `PYTHON_LIBRARIES` or `CONSUMER_PROTOCOL`."""
+    name = client.removesuffix("-848")
+    options = {"protocol": "consumer"} if client == CONSUMER_PROTOCOL else {}
+    library = next(each for each in LIBRARIES if each.name == name)
+    return Member(library, bootstrap, group, topic, name, session_ms, instance, **options)
+
+
+def wait_for_balanced_assignment(
+    members: Sequence[Member], partitions: int, timeout_s: float = TIMEOUT_S
 ) -> float:
-    """Wait until the members have all partitions, so many each; returns the seconds that took."""
-    waiting = list(members)
+    """Wait until the members own all partitions in equal shares, and return the seconds waited."""
+
+    def is_balanced() -> bool:
+        owned = [member.owned or frozenset() for member in members]
+        equal = all(len(each) * len(members) == partitions for each in owned)
+        return equal and len(frozenset().union(*owned)) == partitions
+
     started = time.monotonic()
-    while True:
-        owned = [member.owned or frozenset() for member in waiting]
-        if sorted(map(len, owned)) == sorted(sizes) and len(set().union(*owned)) == partitions:
-            return time.monotonic() - started
-        stories = "\n".join(member.story() for member in waiting)
-        assert all(member.process.poll() is None for member in waiting), f"one ended:\n{stories}"
-        assert time.monotonic() < started + timeout_s, f"after {timeout_s} s:\n{stories}"
-        time.sleep(0.02)
+    wait_for_clients(members, is_balanced, what="a balanced assignment", timeout_s=timeout_s)
+    return time.monotonic() - started

@@ -1,9 +1,8 @@
-"""Asks a node's HTTP port, and reads its metrics as strictly as Prometheus does."""
+"""Queries a node's HTTP port, and parses its metrics as strictly as Prometheus does."""
 
 import re
-import time
-from collections.abc import Callable, Iterable
-from contextlib import closing, suppress
+from collections.abc import Iterable
+from contextlib import closing
 from http.client import HTTPConnection
 
 _LABEL = r'(\w+)="((?:[^"\\]|\\["\\n])*)"'
@@ -11,26 +10,15 @@ _SAMPLE = re.compile(rf"(?P<name>\w+)(?:\{{(?P<labels>(?:{_LABEL},?)+)\}})? (?P<
 
 
 def get(address: str, path: str, timeout_s: float = 60) -> tuple[int, str]:
-    """Status and body. Raises OSError."""
+    """Send a GET request, and return the status and the body. Raises OSError."""
     with closing(HTTPConnection(address, timeout=timeout_s)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read().decode()
 
 
-def until(is_so: Callable[[], object], timeout_s: float = 90) -> None:
-    """Ask until the answer is true; nobody may listen meanwhile."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        with suppress(ConnectionError):
-            if is_so():
-                return
-        assert time.monotonic() < deadline, f"not so after {timeout_s} s"
-        time.sleep(0.05)
-
-
 class Samples:
-    """One scrape of each of some nodes; each sample has the label `instance` besides its own."""
+    """The samples of one scrape of several nodes. Each sample gets an `instance` label."""
 
     def __init__(self, addresses: Iterable[str]) -> None:
         self.all: list[tuple[str, dict[str, str], float]] = []
@@ -47,15 +35,17 @@ class Samples:
                 continue
             found = _SAMPLE.fullmatch(line)
             assert found, line
-            assert found["name"] == family, f"outside of its family: {line}"
-            assert (family, found["labels"]) not in seen, f"twice: {line}"
+            assert found["name"] == family, f"a sample is outside its metric family: {line}"
+            assert (family, found["labels"]) not in seen, f"a sample is duplicated: {line}"
             seen.add((family, found["labels"]))
             pairs = re.findall(_LABEL, found["labels"] or "")
             labels = {name: _unescaped(value) for name, value in pairs} | {"instance": instance}
             self.all.append((found["name"], labels, float(found["value"])))
 
     def values(self, name: str, **labels: object) -> list[float]:
-        """Of the samples with these labels; "" stands for one that is absent."""
+        """Return the values of the samples with these labels. An empty string matches a missing
+        label.
+        """
         return [
             value
             for family, own, value in self.all

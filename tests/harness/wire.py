@@ -1,13 +1,16 @@
-"""Just enough of Kafka's wire, by hand, to ask a broker questions without any client library.
+"""A minimal hand-written Kafka protocol client, for querying a broker without a client library.
 
-It knows nothing of minikafka's own codec, so that a mistake there cannot hide itself here.
+It does not use minikafka's codec, so a mistake in that codec cannot cancel itself out here.
 """
 
 import socket
 import struct
-import time
 import uuid
-from typing import NamedTuple, Self
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from typing import NamedTuple, Self, TypeVar
+
+from harness.waiting import WaitTimedOut, wait_until
 
 PRODUCE = 0
 FETCH = 1
@@ -22,13 +25,39 @@ _CLIENT_ID = b"harness"
 
 NOT_LEADER_OR_FOLLOWER = 6
 
+SOCKET_TIMEOUT_S = 45.0
+"""Long enough for a busy machine, but shorter than the 60 s `max_wait_ms` that tests send to show
+that a fetch is answered without waiting.
+"""
+
+T = TypeVar("T")
+
 
 class AnswerError(Exception):
-    """An answer with an error code, where the question allows none."""
+    """A response had an unexpected error code."""
 
     def __init__(self, what: str, code: int) -> None:
-        super().__init__(f"{what} answers error {code}")
+        super().__init__(f"{what} returned error code {code}")
         self.code = code
+
+
+def retry_on_errors(call: Callable[[], T], codes: Collection[int], timeout_s: float = 30) -> T:
+    """Repeat `call` while it fails with one of the error `codes`, and return its result.
+
+    After `timeout_s`, the AnswerError of one last attempt is raised.
+    """
+
+    def attempt() -> list[T]:
+        try:
+            return [call()]
+        except AnswerError as error:
+            if error.code not in codes:
+                raise
+            return []
+
+    with suppress(WaitTimedOut):
+        return wait_until(attempt, timeout_s=timeout_s, interval_s=0.001)[0]
+    return call()
 
 
 class TopicDescription(NamedTuple):
@@ -47,7 +76,7 @@ def uvarint(value: int) -> bytes:
 
 
 def string(value: str) -> bytes:
-    """A string before flexible versions: int16 length."""
+    """Encode a string with an int16 length, as non-flexible versions do."""
     data = value.encode()
     return struct.pack(">h", len(data)) + data
 
@@ -60,14 +89,14 @@ def compact_string(value: str) -> bytes:
 def request(
     api_key: int, version: int, body: bytes, *, flexible: bool = False, correlation_id: int = 0
 ) -> bytes:
-    """A whole frame, size prefix included; header v2 for flexible versions, v1 before."""
+    """Build a request frame with its size prefix. Flexible versions use header v2, others v1."""
     header = struct.pack(">hhih", api_key, version, correlation_id, len(_CLIENT_ID)) + _CLIENT_ID
     payload = header + (b"\0" if flexible else b"") + body
     return struct.pack(">i", len(payload)) + payload
 
 
 class Reader:
-    """A position in an answer; every method reads one value and moves on."""
+    """Reads values from a response. Each method advances the position."""
 
     __slots__ = ("data", "position")
 
@@ -82,13 +111,13 @@ class Reader:
         return value
 
     def expect_success(self, what: str) -> None:
-        """Read an error code. Raises AnswerError unless it is 0."""
+        """Read an error code, and raise AnswerError unless it is NONE."""
         if code := self.unpack("h"):
             raise AnswerError(what, code)
 
     def take(self, size: int) -> bytes:
         taken = self.data[self.position : self.position + size]
-        assert len(taken) == size, "answer ends early"
+        assert len(taken) == size, "the response is truncated"
         self.position += size
         return taken
 
@@ -112,9 +141,9 @@ class Reader:
 
 
 class Wire:
-    """One blocking connection to a broker."""
+    """A blocking connection to a broker."""
 
-    def __init__(self, host: str, port: int, timeout_s: float = 10) -> None:
+    def __init__(self, host: str, port: int, timeout_s: float = SOCKET_TIMEOUT_S) -> None:
         self.socket = socket.create_connection((host, port), timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
@@ -125,7 +154,7 @@ class Wire:
         self.socket.close()
 
     def ask(self, frame: bytes) -> Reader:
-        """Send a frame and read the answer, positioned behind its correlation id."""
+        """Send a frame, and return a reader positioned after the response's correlation id."""
         self.socket.sendall(frame)
         (size,) = struct.unpack(">i", self._receive(4))
         return Reader(self._receive(size), 4)
@@ -139,14 +168,14 @@ class Wire:
         return bytes(data)
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
-        """What the broker advertises: api key to lowest and highest version."""
+        """Return the lowest and the highest version that the broker advertises for each API key."""
         answer = self.ask(request(API_VERSIONS, 0, b""))
         answer.expect_success("ApiVersions")
         entries = range(answer.unpack("i"))
         return {answer.unpack("h"): (answer.unpack("h"), answer.unpack("h")) for _ in entries}
 
     def broker_ids(self) -> list[int]:
-        """The unfenced brokers (Metadata v10 for no topics)."""
+        """Return the ids of the unfenced brokers, using Metadata v10."""
         return self._metadata(None)[0]
 
     def describe_topic(self, name: str) -> TopicDescription:
@@ -188,7 +217,9 @@ class Wire:
     def create_topic(
         self, name: str, partitions: int = 1, configs: dict[str, str] | None = None
     ) -> None:
-        """CreateTopics v4, replication factor 1; returns once each partition can be written."""
+        """Create a topic with replication factor 1, and wait until every partition
+        accepts writes.
+        """
         settings = configs or {}
         body = struct.pack(">i", 1) + string(name) + struct.pack(">ihi", partitions, 1, 0)
         body += struct.pack(">i", len(settings))
@@ -197,32 +228,37 @@ class Wire:
         answer.take(4 + 4)  # throttle time, topic count
         answer.take(answer.unpack("h"))
         answer.expect_success(f"CreateTopics for {name}")
-        while sorted(self.describe_topic(name).leaders.values()) != [0] * partitions:
-            time.sleep(0.001)
+        wait_until(
+            lambda: list(self.describe_topic(name).leaders.values()),
+            lambda leaders: leaders == [0] * partitions,
+            what=f"the leaders of {name}",
+            interval_s=0.001,
+        )
         for partition in range(partitions):
             self.end_offset(name, partition)
 
     def delete_topic(self, name: str) -> None:
+        """Delete a topic and wait until this broker's metadata no longer contains it."""
+        deleted_id = self.describe_topic(name).topic_id
         body = struct.pack(">i", 1) + string(name) + struct.pack(">i", 30_000)
         answer = self.ask(request(DELETE_TOPICS, 3, body))
         answer.take(4 + 4)
         answer.take(answer.unpack("h"))
         answer.expect_success(f"DeleteTopics for {name}")
+        wait_until(
+            lambda: self.describe_topic(name),
+            lambda topic: topic.error_code or topic.topic_id != deleted_id,
+            what=f"the deletion of {name}",
+            interval_s=0.001,
+        )
 
     def end_offset(self, topic: str, partition: int = 0) -> int:
-        """The high watermark (ListOffsets v1 for timestamp -1).
+        """Return a partition's high watermark, using ListOffsets v1.
 
-        Metadata may be ahead of the replica, after a start as after a creation: while the named
-        leader denies it, the question is asked again.
+        After a start or a topic creation, the metadata can name a leader before that leader serves
+        the partition. The request is therefore retried on NOT_LEADER_OR_FOLLOWER.
         """
-        deadline = time.monotonic() + 10
-        while True:
-            try:
-                return self._end_offset(topic, partition)
-            except AnswerError as error:
-                if error.code != NOT_LEADER_OR_FOLLOWER or time.monotonic() > deadline:
-                    raise
-            time.sleep(0.001)
+        return retry_on_errors(lambda: self._end_offset(topic, partition), [NOT_LEADER_OR_FOLLOWER])
 
     def _end_offset(self, topic: str, partition: int) -> int:
         body = struct.pack(">ii", -1, 1) + string(topic)

@@ -1,4 +1,4 @@
-"""Foreign clients and tools against a broker in a process of its own."""
+"""Fixtures for tests that run third-party clients and Kafka's tools against a broker process."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -6,31 +6,31 @@ from pathlib import Path
 import pytest
 from harness import apache, kcat
 from harness.broker import RunningBroker
-from harness.clients import THEIR_WARNINGS
+from harness.clients import IGNORE_KAFKA_PYTHON_WARNINGS
 
 HERE = Path(__file__).parent
 LONGEST = {
-    "test_both_ways",
+    "test_directory_handover",
     "test_compaction",
     "test_members_in_a_cluster",
     "test_members_of_every_client",
     "test_stdlib_groups",
     "test_stdlib_lines",
 }
-"""These files go first, so that all processes end together."""
+"""These files run first, so that all pytest workers finish at about the same time."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.is_relative_to(HERE):
             item.add_marker(pytest.mark.interop)
-            item.add_marker(THEIR_WARNINGS)
+            item.add_marker(IGNORE_KAFKA_PYTHON_WARNINGS)
     items.sort(key=lambda item: item.path.parent != HERE or item.path.stem not in LONGEST)
 
 
 @pytest.fixture(scope="session", autouse=True)
 def foreign_tools() -> None:
-    """An absent tool fails every test here: skipping would hide that nothing was proved."""
+    """Fail every test if a tool is missing, because skipping would hide the lack of coverage."""
     kcat.executable()
     assert apache.installed(), "Apache Kafka's jars or Java 17 are absent; see `make interop`"
 

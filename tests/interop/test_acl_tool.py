@@ -1,4 +1,4 @@
-"""`kafka-acls` gives, lists and takes rights, and a client gets what they say."""
+"""`kafka-acls` adds, lists and removes ACLs, and the broker enforces them."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
-    "allow.everyone.if.no.acl.found": "true",  # the tool and the node are ANONYMOUS, too
+    "allow.everyone.if.no.acl.found": "true",  # The tool and the node are also ANONYMOUS.
     "auto.create.topics.enable": "true",
 }
 
@@ -23,7 +23,7 @@ def delivery_error(bootstrap: str, topic: str) -> str | None:
     return None if errors[0] is None else errors[0].name()
 
 
-def test_rights_are_given_listed_and_taken(tmp_path: Path) -> None:
+def test_acls_are_added_listed_enforced_and_removed(tmp_path: Path) -> None:
     with RunningBroker(tmp_path, SETTINGS) as broker:
         at = ("--bootstrap-server", broker.bootstrap)
         shop = ("--topic", "shop.", "--resource-pattern-type", "prefixed")

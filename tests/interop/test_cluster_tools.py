@@ -1,4 +1,4 @@
-"""Kafka's own tools tell the truth of a cluster of three: whole, with a dead node, mended."""
+"""Kafka's tools describe a three-node cluster correctly before, during and after a node failure."""
 
 import json
 import re
@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from harness import apache
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_partitions, wait_for_preferred_leaders
 from harness.cluster_node import Node
 from harness.java_programs import ToolHost
 
@@ -15,12 +16,13 @@ LED, THIN, ALONE = "led", "thin", "alone"
 
 
 class Tools:
-    """The cluster, and what the tools print about it."""
+    """Creates the test topics, and runs Kafka's tools against the cluster."""
 
     def __init__(self, cluster: RunningCluster, host: ToolHost) -> None:
         self.cluster = cluster
         self._host = host
-        # Two that are no controllers: one leads `alone` and will die.
+        # Neither node is the active controller. `victim` leads the topic `alone` and will be
+        # killed.
         self.active = cluster.controller()
         self.stays, self.victim = cluster.others(self.active)
         ids = [self.stays.node_id, self.victim.node_id, self.active.node_id]
@@ -35,13 +37,13 @@ class Tools:
         return "--bootstrap-server", ",".join(node.bootstrap for node in self.cluster.living())
 
     def run(self, name: str, *arguments: str) -> str:
-        """What a tool says that must succeed."""
+        """Run a tool, assert that it succeeds, and return its output."""
         status, printed = self._host.run(apache.TOOLS[name], *arguments)
         assert status == 0, printed
         return printed
 
     def topics(self, *arguments: str) -> dict[str, dict[str, str]]:
-        """`kafka-topics --describe`: partition to its columns."""
+        """Run `kafka-topics --describe`, and return the columns of each partition."""
         printed = self.run("kafka-topics", *self.where, "--describe", *arguments)
         found = {}
         for line in printed.splitlines():
@@ -51,12 +53,14 @@ class Tools:
         return found
 
     def quorum(self) -> dict[str, str]:
-        """`kafka-metadata-quorum describe --status`: name to value."""
+        """Run `kafka-metadata-quorum describe --status`, and return its fields."""
         printed = self.run("kafka-metadata-quorum", *self.where, "describe", "--status")
         return dict(re.findall(r"^(\w+):\s+(.*)$", printed, re.MULTILINE))
 
     def replication(self) -> dict[int, dict[str, str]]:
-        """`kafka-metadata-quorum describe --replication`: node to its columns."""
+        """Run `kafka-metadata-quorum describe --replication`, and return the columns of
+        each node.
+        """
         printed = self.run("kafka-metadata-quorum", *self.where, "describe", "--replication")
         head, *rows = [line.split() for line in printed.splitlines() if line.strip()]
         return {int(row[0]): dict(zip(head, row, strict=False)) for row in rows}
@@ -78,7 +82,7 @@ def in_sync(described: dict[str, str]) -> set[int]:
     return set(map(int, described["Isr"].split(",")))
 
 
-def test_a_cluster_that_is_whole(tools: Tools) -> None:
+def test_healthy_cluster(tools: Tools) -> None:
     cluster = tools.cluster
     everybody = set(cluster.node_ids)
     described = tools.topics()
@@ -120,8 +124,9 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     cluster, victim = tools.cluster, tools.victim
     victim.kill()
     cluster.wait_in_sync(LED, count=2)
+    wait_for_partitions(cluster, "the loss of the leader", [ALONE], lambda each: each.leader_id < 0)
     led = {f"{LED}-{index}" for index in range(3)}
-    # The one replica of `alone` is gone; `thin` never had one on the victim.
+    # The only replica of `alone` is down. The topic `thin` has no replica on the victim.
     assert tools.topics("--under-replicated-partitions").keys() >= led
     assert tools.topics("--unavailable-partitions").keys() == {f"{ALONE}-0"}
     assert tools.topics("--at-min-isr-partitions").keys() >= led | {f"{THIN}-0"}
@@ -133,18 +138,14 @@ def test_a_node_dies_and_comes_back(tools: Tools) -> None:
     assert tools.topics("--under-replicated-partitions") == {}
     where = [*tools.where, "--election-type", "preferred", "--all-topic-partitions"]
     tools.run("kafka-leader-election", *where)
-    cluster.until("the preferred leaders", lambda: all_preferred(cluster))
-
-
-def all_preferred(cluster: RunningCluster) -> bool:
-    (topic,) = cluster.metadata(LED).topics
-    return all(each.leader_id == each.replica_nodes[0] for each in topic.partitions)
+    wait_for_preferred_leaders(cluster, LED)
 
 
 def bring_back(cluster: RunningCluster, node: Node) -> None:
     node.spawn()
     cluster.wait_unfenced()
     cluster.wait_in_sync(LED)
+    cluster.wait_in_sync(ALONE, count=1)
 
 
 def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> None:
@@ -156,11 +157,9 @@ def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> N
     printed = tools.run("kafka-reassign-partitions", *where, "--execute", "--throttle", "10000000")
     assert "Successfully started partition reassignment" in printed
 
-    def moved() -> bool:
-        found = tools.cluster.partition(THIN)
-        return found is not None and list(found.replica_nodes) == target
-
-    tools.cluster.until("the new replicas", moved)
+    wait_for_partitions(
+        tools.cluster, "the move", [THIN], lambda each: list(each.replica_nodes) == target
+    )
     printed = tools.run("kafka-reassign-partitions", *where, "--verify")
     assert f"Reassignment of partition {THIN}-0 is completed." in printed
     assert "Clearing broker-level throttles" in printed
@@ -169,7 +168,7 @@ def test_partitions_are_moved_with_a_throttle(tools: Tools, tmp_path: Path) -> N
     assert in_sync(partition) == set(target)
 
 
-def test_a_dead_node_is_forgotten_until_it_returns(tools: Tools) -> None:
+def test_dead_node_is_unregistered_and_registers_again(tools: Tools) -> None:
     cluster, victim = tools.cluster, tools.victim
     victim.kill()
     cluster.wait_in_sync(LED, count=2)

@@ -1,11 +1,10 @@
-"""Compaction beside Apache Kafka: one directory, compacted by either, shows the same records.
+"""Compacting the same directory with Apache Kafka and with minikafka keeps the same records.
 
-Kafka fills it, for its producers are transactional too; every batch is a segment of its own.
+Apache Kafka writes the directory, with each batch in a separate segment.
 """
 
 import shutil
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ from harness.clients import CODECS
 from harness.contents import Written, commit, committed, produce, read
 from harness.java import dump_log
 from harness.peer import Peer
+from harness.waiting import wait_until
 
 TOPIC = "compacted"
 GROUP = "readers"
@@ -31,7 +31,7 @@ COMMITS = 12
 
 
 class ShortLived(RunningBroker):
-    """Started for seconds: with the compiler and collector of a JVM that starts fast."""
+    """A broker that runs for only seconds, and therefore uses the JVM flags that start fastest."""
 
     def _command(self) -> list[str]:
         if self.software is Software.APACHE:
@@ -43,7 +43,7 @@ class ShortLived(RunningBroker):
         self.properties_file.write_text(text.replace("cleaner.enable=false", "cleaner.enable=true"))
 
     def clean_offsets(self) -> dict[str, int]:
-        """What the cleaner's checkpoint says of partitions 0."""
+        """Return the cleaner's checkpointed offset for partition 0 of each topic."""
         path = self.log_dir / "cleaner-offset-checkpoint"
         lines = path.read_text().splitlines()[2:] if path.exists() else []
         return {line.split()[0]: int(line.split()[2]) for line in lines if line.split()[1] == "0"}
@@ -52,7 +52,7 @@ class ShortLived(RunningBroker):
         return sorted(int(path.stem) for path in (self.log_dir / f"{topic}-0").glob("*.log"))
 
     def end(self) -> None:
-        assert self.stop() in (0, 143), self.output_tail()  # 143: the JVM's at SIGTERM
+        assert self.stop() in (0, 143), self.output_tail()  # A JVM exits with 143.
 
 
 @pytest.fixture
@@ -62,15 +62,8 @@ def broker(tmp_path: Path) -> Iterator[ShortLived]:
     broker.kill()
 
 
-def wait_until(holds: Callable[[], bool], broker: RunningBroker) -> None:
-    deadline = time.monotonic() + 60
-    while not holds():
-        assert time.monotonic() < deadline, broker.output_tail()
-        time.sleep(0.05)
-
-
 def fill(broker: RunningBroker) -> None:
-    """Superseded, deleted, aborted and live records in every codec; offsets of a group."""
+    """Write superseded, deleted, aborted and live records in every codec, and commit offsets."""
     with Peer(broker.host, broker.port, timeout_s=60) as peer:
         peer.create_topic(TOPIC, 1, {"cleanup.policy": "compact"})
     bootstrap = broker.bootstrap
@@ -94,13 +87,13 @@ def fill(broker: RunningBroker) -> None:
 
 
 def compact_all(broker: ShortLived) -> None:
-    """Run the cleaner until nothing is dirty any more, then end the broker."""
+    """Start the broker with the cleaner enabled, and wait until all closed segments are clean."""
     active = {topic: broker.bases(topic)[-1] for topic in (TOPIC, "__consumer_offsets")}
     broker.let_clean()
     broker.start()
     wait_until(
         lambda: all(broker.clean_offsets().get(topic, 0) >= end for topic, end in active.items()),
-        broker,
+        what=lambda: f"the log cleaner:\n{broker.output_tail()}",
     )
 
 

@@ -1,6 +1,6 @@
-"""Groups of KIP-848 by each client that has them: three members over twelve partitions.
+"""Tests KIP-848 groups with each client that supports them: three members, twelve partitions.
 
-What was read is committed before the next disturbance, so no record may be read twice.
+Members commit what they have read before each disruption, so no record may be read twice.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 from harness.broker import RunningBroker
 from harness.clients import ConfluentKafka, Keyed
-from harness.members import LIBRARIES, Member, share
+from harness.members import LIBRARIES, Member, wait_for_balanced_assignment
 from harness.peer import Peer
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from minikafka.protocol.messages.incremental_alter_configs import (
@@ -26,7 +27,7 @@ CLIENTS = ("confluent-kafka", "franz-go", "java")
 PARTITIONS = 12
 LINES = 120
 SHORT_SESSION_MS = 6_000
-LONG_SESSION_MS = 300_000  # Beyond every wait here: no expired session explains what happens.
+LONG_SESSION_MS = 300_000  # This exceeds every wait here, so this session never expires.
 SETTINGS = {
     "group.consumer.heartbeat.interval.ms": "200",
     "group.consumer.min.heartbeat.interval.ms": "200",
@@ -38,8 +39,8 @@ GROUP_RESOURCE = 32
 LEFT_TO_RETURN = -2
 
 
-class Story(ExitStack):
-    """One group, whose name and topic are the client's name."""
+class Scenario(ExitStack):
+    """The scenario for one client, whose name is also the name of the group and the topic."""
 
     def __init__(self, broker: RunningBroker, name: str) -> None:
         super().__init__()
@@ -50,7 +51,7 @@ class Story(ExitStack):
         self.lines: list[str] = []
         self.started: list[Member] = []
 
-    def tell(self) -> None:
+    def run_scenario(self) -> None:
         static, dies = self.start("static", instance="static"), self.start("dies")
         self.settle([static, dies])
 
@@ -67,11 +68,11 @@ class Story(ExitStack):
         assert len(self.describe().members) == 2
         self.settle([static, dies])
 
-        dies.die()
+        dies.kill()
         self.settle([static])
 
     def restart(self, static: Member, others: list[Member]) -> Member:
-        """Its partitions wait for it, and nobody else notices."""
+        """Restart a static member. It must get its partitions back without a rebalance."""
         owned, kept = static.owned, [member.changes_count for member in others]
         epoch = self.describe().group_epoch
         static.leave()
@@ -89,14 +90,14 @@ class Story(ExitStack):
         return next(each for each in self.describe().members if each.instance_id)
 
     def leave_for(self, member: Any) -> None:
-        """franz-go 1.22 leaves without naming its instance id, which Kafka refuses as well."""
+        """Leave on behalf of franz-go 1.22, which omits its instance id. Kafka rejects that too."""
         request = ConsumerGroupHeartbeatRequest(
             group_id=self.name,
             member_id=member.member_id,
             instance_id=member.instance_id,
             member_epoch=LEFT_TO_RETURN,
         )
-        assert self.peer.call(request, 1).error_code == 0
+        assert self.peer.call(request, 1).error_code == ErrorCode.NONE
 
     def start(self, client_id: str, instance: str | None = None) -> Member:
         where = self.broker.bootstrap, self.name, self.name
@@ -107,8 +108,10 @@ class Story(ExitStack):
         return member
 
     def settle(self, members: Sequence[Member]) -> None:
-        """Members and broker agree on equal shares; new records are read once, and committed."""
-        share(members, PARTITIONS, [PARTITIONS // len(members)] * len(members))
+        """Wait for a balanced, stable group. Then check that new records are read once and
+        committed.
+        """
+        wait_for_balanced_assignment(members, PARTITIONS)
         members[0].wait_until(lambda: self.describe().group_state == "Stable")
         assigned = {
             each.client_id: set(each.assignment.topic_partitions[0].partitions)
@@ -123,14 +126,14 @@ class Story(ExitStack):
         members[0].wait_until(lambda: set(self.read()) == set(self.lines))
         assert len(self.read()) == len(self.lines)
         for member in members:
-            assert member.commit(), member.story()
+            assert member.commit(), member.diagnostics()
 
     def read(self) -> list[str]:
         return [record.value for member in self.started for record in member.read]
 
     def describe(self) -> Any:
         (group,) = self.peer.call(ConsumerGroupDescribeRequest(group_ids=[self.name]), 1).groups
-        assert group.error_code == 0, group
+        assert group.error_code == ErrorCode.NONE, group
         return group
 
     def shorten_sessions(self) -> None:
@@ -139,22 +142,22 @@ class Story(ExitStack):
             resource_type=GROUP_RESOURCE, resource_name=self.name, configs=[config]
         )
         (answer,) = self.peer.call(IncrementalAlterConfigsRequest(resources=[group]), 1).responses
-        assert answer.error_code == 0, answer
+        assert answer.error_code == ErrorCode.NONE, answer
 
 
 @pytest.fixture(scope="module")
-def stories(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
-    """All at once on one broker, for most of each story is waiting."""
+def scenarios(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
+    """Run all scenarios concurrently on one broker, because they mostly wait."""
 
-    def tell(name: str) -> None:
-        with Story(broker, name) as story:
-            story.tell()
+    def run_scenario(name: str) -> None:
+        with Scenario(broker, name) as scenario:
+            scenario.run_scenario()
 
     directory = tmp_path_factory.mktemp("broker")
     with RunningBroker(directory, SETTINGS) as broker, ThreadPoolExecutor(len(CLIENTS)) as executor:
-        yield {name: executor.submit(tell, name) for name in CLIENTS}
+        yield {name: executor.submit(run_scenario, name) for name in CLIENTS}
 
 
 @pytest.mark.parametrize("name", CLIENTS)
-def test_members_join_return_leave_and_die(name: str, stories: dict[str, Future[None]]) -> None:
-    stories[name].result()
+def test_members_join_return_leave_and_die(name: str, scenarios: dict[str, Future[None]]) -> None:
+    scenarios[name].result()

@@ -1,4 +1,4 @@
-"""Kafka's own log reader on the files of a broker that was stopped, and of one that was killed."""
+"""Runs kafka-dump-log on the files of a minikafka broker after a clean stop and after a kill."""
 
 import json
 import re
@@ -37,7 +37,7 @@ def produce(broker: RunningBroker, name: str, codec: str) -> int:
 def stopped(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[RunningBroker, int]]:
-    """A stopped broker with several segments in its one partition, and how many records."""
+    """A stopped broker whose only partition has several segments, and its record count."""
     with RunningBroker(tmp_path_factory.mktemp("dumped")) as broker:
         with broker.connect() as wire:
             wire.create_topic(TOPIC, configs={"segment.bytes": "1048576"})
@@ -99,7 +99,7 @@ def test_the_metadata_log_is_in_kafkas_own_records(stopped: tuple[RunningBroker,
     assert "LeaderChange" in said
 
 
-def test_damage_would_be_seen(stopped: tuple[RunningBroker, int], tmp_path: Path) -> None:
+def test_corrupted_segment_is_reported(stopped: tuple[RunningBroker, int], tmp_path: Path) -> None:
     broker, _ = stopped
     damaged = tmp_path / segment_files(broker.log_dir, TOPIC)[0].name
     shutil.copy(segment_files(broker.log_dir, TOPIC)[0], damaged)

@@ -1,10 +1,11 @@
-"""Read-process-write services and a queue on three nodes, of which one after the other is killed.
+"""Runs exactly-once services and a share group on three nodes, which are killed in turn.
 
-confluent-kafka and franz-go copy the input, Kafka Streams counts its words in a classic group and
-in a streams group, and workers of four clients take its lines as jobs. None of them is ever
-restarted, each must go on while a node is down, the committed output must be exact, and no job may
-be lost or come again once it is finished.
-MINIKAFKA_EXACTLY_ONCE_S sets the duration, ten minutes by default.
+confluent-kafka and franz-go copy the input. Kafka Streams counts its words in a classic group and
+in a streams group. Workers of four clients process its lines as jobs. No client is restarted, and
+each must make progress while a node is down. The committed output must be exact, and no job may be
+lost or redelivered after it is finished.
+
+MINIKAFKA_EXACTLY_ONCE_S sets the duration, which is ten minutes by default.
 """
 
 import os
@@ -23,6 +24,7 @@ from harness import go, queue_workers, word_count
 from harness.client_process import ClientProcess, python_command
 from harness.cluster import RunningCluster
 from harness.queue_workers import QueueWorker
+from harness.waiting import wait_until
 
 pytestmark = pytest.mark.kills
 
@@ -30,7 +32,6 @@ DURATION_S = float(os.environ.get("MINIKAFKA_EXACTLY_ONCE_S", "600"))
 PARTITIONS = 3
 LINES_PER_S = 100
 WORDS = 50
-PATIENCE_S = 180
 COPIERS = ("confluent-kafka", "franz-go")
 COUNTERS = ("classic", "streams")
 QUEUE = "queue"
@@ -39,16 +40,16 @@ SETTINGS = {
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.num.partitions": "3",
-    # Both snapshots and updates are read after a kill, and old ones are pruned meanwhile.
+    # With these settings, a reload reads both snapshots and updates, and pruning runs meanwhile.
     "share.coordinator.snapshot.update.records.per.snapshot": "50",
     "share.coordinator.state.topic.prune.interval.ms": "10000",
-    # A node that returns soon leads again, so that every kill takes something away.
+    # A restarted node soon leads again, so that every kill causes a failover.
     "leader.imbalance.check.interval.seconds": "5",
 }
 
 
 class Pipeline(ExitStack):
-    """Feeds the services and follows their output; both as values by partition."""
+    """Writes the services' input and reads their output, keeping the values of each partition."""
 
     def __init__(self, cluster: RunningCluster) -> None:
         super().__init__()
@@ -81,7 +82,7 @@ class Pipeline(ExitStack):
         self.services += self.workers
 
     def write(self, count: int) -> None:
-        """Lines of two words: one that is unique, and one that comes again and again."""
+        """Write lines of two words, of which the first is unique and the second repeats."""
         for number in range(self.lines_count, self.lines_count + count):
             line = f"line-{number} word-{number % WORDS}"
             self.feed.produce("input", line, partition=number % PARTITIONS)
@@ -90,22 +91,29 @@ class Pipeline(ExitStack):
         self.feed.poll(0)
 
     def run_until(self, is_done: Callable[[], bool], lines_per_s: int = LINES_PER_S) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while not is_done():
+        def step() -> bool:
+            if is_done():
+                return True
             self.write(lines_per_s // 20)
             for message in self.reader.consume(100_000, 1 / 20):
                 if not message.error():
                     values = self.output[message.topic()][message.partition()]
                     values.append(message.value().decode())
-            assert all(each.process.poll() is None for each in self.services), self.story()
-            assert time.monotonic() < deadline, self.story()
+            for service in self.services:
+                service.assert_alive()
+            return False
+
+        wait_until(step, what=self.diagnostics, timeout_s=180, interval_s=0)
 
     def run_for(self, duration_s: float, lines_per_s: int = LINES_PER_S) -> None:
         end = time.monotonic() + duration_s
         self.run_until(lambda: time.monotonic() > end, lines_per_s)
 
     def catch_up(self, more: int = LINES_PER_S) -> dict[str, float]:
-        """Until all have committed the input so far and `more` lines; the seconds each took."""
+        """Wait until each service has processed the current input and `more` lines.
+
+        Return the seconds that each service took.
+        """
         started, wanted = time.monotonic(), self.lines_count + more
         taken_s: dict[str, float] = {}
 
@@ -124,17 +132,17 @@ class Pipeline(ExitStack):
         counts |= {name: counts[name] // 2 for name in COUNTERS}
         return counts | {QUEUE: len(queue_workers.finished(self.workers))}
 
-    def story(self) -> str:
+    def diagnostics(self) -> str:
         progress = f"{self.processed()} of {self.lines_count} lines"
-        return "\n".join([progress, *(each.story() for each in self.services)])
+        return "\n".join([progress, *(each.diagnostics() for each in self.services)])
 
     def assert_exact(self) -> None:
         for name in COPIERS:
             assert self.output[name] == [[line.upper() for line in each] for each in self.input]
         for name in COUNTERS:
             word_count.assert_counted(chain(*self.input), chain(*self.output[name]))
-        queue_workers.assert_worked_off(self.workers, chain(*self.input))
-        assert all(worker.answered for worker in self.workers), self.story()
+        queue_workers.assert_no_job_lost_or_repeated(self.workers, chain(*self.input))
+        assert all(worker.answered for worker in self.workers), self.diagnostics()
         assert queue_workers.backlog(self.cluster.bootstrap, QUEUE) == 0
 
 
@@ -160,7 +168,7 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
             cluster.wait_in_sync("input", *INTERNAL)
             pipeline.run_for(pauses.uniform(2, 8))
         pipeline.catch_up(more=0)
-        pipeline.run_for(5, lines_per_s=0)  # whatever comes now is a duplicate
+        pipeline.run_for(5, lines_per_s=0)  # Anything that arrives now is a duplicate.
         pipeline.assert_exact()
     report = [f"{pipeline.lines_count} lines, {len(recoveries_s)} kills"]
     for name in pipeline.processed():
@@ -169,5 +177,5 @@ def test_output_equals_input_while_nodes_die(tmp_path: Path) -> None:
             f"{name} had caught up after {median(taken_s):.1f} s in the median, "
             f"{max(taken_s):.1f} s at most"
         )
-    report += [pipeline.services[1].story(), queue_workers.summary(pipeline.workers)]
+    report += [pipeline.services[1].diagnostics(), queue_workers.summary(pipeline.workers)]
     sys.stdout.write("\n".join(report) + "\n")

@@ -1,31 +1,39 @@
-"""Groups of every client, and of our own, while each node of a cluster is killed in turn.
+"""Groups of every client, including the SDK, keep working while each node is killed in turn.
 
-Whatever a group needs is on one of the nodes: its coordinator, the leaders of its partitions, the
-controller. So each of them moves away from under it, and everything that is written meanwhile must
-be read and committed by the same members.
+The kills move each group's coordinator, its partition leaders and the controller. The same members
+must read and commit everything that is written meanwhile.
 """
 
-import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
-from harness import members_truth
+from harness import group_queries
+from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
 from harness.cluster import RunningCluster
-from harness.members import LIBRARIES, OUR_SDK, PATIENCE_S, Library, Member, member_class, share
+from harness.members import (
+    LIBRARIES,
+    OUR_SDK,
+    Library,
+    Member,
+    member_class,
+    wait_for_balanced_assignment,
+)
+from harness.waiting import TIMEOUT_S
 
 TOPIC = "lived-through"
 PARTITIONS = 6
 LINES = 60
 SESSION_MS = 45_000
 LONG_ROUNDS = 5
-# Of all clients together, on a machine that is busy with nodes and clients.
-_TOGETHER_S = 4 * PATIENCE_S
+# All clients and nodes share one machine, so a step can take long.
+_TOGETHER_S = 4 * TIMEOUT_S
 
 
-class Story:
-    """A cluster, a group for each client, and all that was written so far."""
+class Scenario:
+    """A cluster with one group per client, and the lines that were produced so far."""
 
     def __init__(self, cluster: RunningCluster, libraries: tuple[Library, ...], each: int) -> None:
         self.cluster = cluster
@@ -44,40 +52,39 @@ class Story:
     def close(self) -> None:
         for members in self.groups.values():
             for member in members:
-                member.die()
+                member.kill()
 
     def settle(self) -> None:
         for members in self.groups.values():
-            sizes = [PARTITIONS // len(members)] * len(members)
-            share(members, PARTITIONS, sizes, _TOGETHER_S)
+            wait_for_balanced_assignment(members, PARTITIONS, _TOGETHER_S)
 
     def write_and_read(self) -> None:
-        """Every group reads everything that was ever written, and commits it."""
+        """Produce more lines, and wait until every group has read and committed all lines."""
         new = [f"line {len(self.lines) + number}" for number in range(LINES)]
         self.lines += new
         records = [Keyed(line.encode(), line.encode()) for line in new]
         ConfluentKafka().produce(self.cluster.bootstrap, TOPIC, records)
-        deadline = time.monotonic() + _TOGETHER_S
         for name, members in self.groups.items():
-            while {read.value for member in members for read in member.read} != set(self.lines):
-                self._goes_on(members, deadline, f"{name} lacks lines")
-            while not self._committed_all(name):
-                for member in members:
-                    member.commit()
-                self._goes_on(members, deadline, f"{name} has not committed")
+            for what, condition in (("read", self._has_read_all), ("commit", self._commit_all)):
+                wait_for_clients(
+                    members,
+                    partial(condition, name),
+                    what=f"{name} to {what} all lines",
+                    timeout_s=_TOGETHER_S,
+                )
 
-    def _goes_on(self, members: list[Member], deadline: float, what: str) -> None:
-        stories = "\n".join(member.story() for member in members)
-        assert all(member.process.poll() is None for member in members), f"ended: {stories}"
-        assert time.monotonic() < deadline, f"{what}: {stories}"
-        time.sleep(0.05)
+    def _has_read_all(self, group: str) -> bool:
+        read = {record.value for member in self.groups[group] for record in member.read}
+        return read == set(self.lines)
 
-    def _committed_all(self, group: str) -> bool:
+    def _commit_all(self, group: str) -> bool:
+        for member in self.groups[group]:
+            member.commit()
         coordinator = self.cluster.coordinator(group)
-        if not coordinator.answers:
+        if not coordinator.is_running:
             return False
-        with coordinator.peer() as peer:
-            committed = members_truth.committed(peer, group, TOPIC, PARTITIONS)
+        with coordinator.peer(TIMEOUT_S) as peer:
+            committed = group_queries.committed(peer, group, TOPIC, PARTITIONS)
         return sum(committed.values()) == len(self.lines)
 
     def every_node_dies_once(self) -> None:
@@ -94,7 +101,7 @@ class Story:
 def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
     settings = {
         "offsets.topic.num.partitions": "6",
-        # Long enough for all members to know all partitions before their leader assigns.
+        # This lets all members learn about the partitions before their leader assigns them.
         "group.initial.rebalance.delay.ms": "1000",
     }
     with RunningCluster(tmp_path, settings=settings, first_id=1) as running:
@@ -102,24 +109,24 @@ def cluster(tmp_path: Path) -> Iterator[RunningCluster]:
         running.assert_alive()
 
 
-def tell(cluster: RunningCluster, rounds: int, each: int) -> None:
-    story = Story(cluster, (*LIBRARIES, OUR_SDK), each)
+def run_scenario(cluster: RunningCluster, rounds: int, each: int) -> None:
+    scenario = Scenario(cluster, (*LIBRARIES, OUR_SDK), each)
     try:
-        story.settle()
-        story.write_and_read()
+        scenario.settle()
+        scenario.write_and_read()
         for _ in range(rounds):
-            story.every_node_dies_once()
-        story.settle()
+            scenario.every_node_dies_once()
+        scenario.settle()
     finally:
-        story.close()
+        scenario.close()
 
 
-def test_groups_of_every_client_live_through_the_death_of_every_node(
+def test_groups_of_every_client_survive_the_kill_of_each_node(
     cluster: RunningCluster,
 ) -> None:
-    tell(cluster, rounds=1, each=1)
+    run_scenario(cluster, rounds=1, each=1)
 
 
 @pytest.mark.mixed
-def test_the_same_five_times_with_two_members_each(cluster: RunningCluster) -> None:
-    tell(cluster, rounds=LONG_ROUNDS, each=2)
+def test_groups_of_two_members_survive_five_rounds_of_kills(cluster: RunningCluster) -> None:
+    run_scenario(cluster, rounds=LONG_ROUNDS, each=2)

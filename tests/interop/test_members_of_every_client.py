@@ -1,14 +1,15 @@
-"""One story for every foreign client: three members over twelve partitions, from join to deletion.
+"""Takes a group of each third-party client through its life cycle, from joining to deletion.
 
-Each story has a broker process of its own; several are told at once, for most of each is waiting.
-What the members say is compared with what the broker says on the wire and with what Kafka's own
-kafka-consumer-groups prints. What was read is committed before the next disturbance, so no record
-may be read twice. Only when the broker itself dies may a client begin a new generation whenever it
-likes (Kafka's own does), and read what it had not yet committed again.
+Each scenario has three members, twelve partitions and its own broker. Several run concurrently,
+because they mostly wait. The members' reports are compared with the broker's responses and with the
+output of kafka-consumer-groups.
+
+Members commit what they have read before each disruption, so no record may be read twice. The
+exception is a broker restart, after which a client may start a new generation and read its
+uncommitted records again, as the Java client does.
 """
 
 import itertools
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -16,33 +17,35 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.broker import RunningBroker, Software, target
+from harness.client_process import wait_for_clients
 from harness.clients import ConfluentKafka, Keyed
 from harness.java_programs import GroupTool
-from harness.members import LIBRARIES, PATIENCE_S, Library, Member, member_class, share
+from harness.members import LIBRARIES, Library, Member, member_class, wait_for_balanced_assignment
+from harness.waiting import TIMEOUT_S
 
 TOPIC = "story"
 GROUP = "readers"
 PARTITIONS = 12
 LINES = 240
 
-# The member that will be killed has the short one: its death is noticed by nothing else. Whatever
-# happens well within the long one was not brought about by a session that timed out.
+# Only the member that will be killed has the short session. Anything that happens well within the
+# long session cannot have been caused by a session timeout.
 SHORT_SESSION_MS = 8_000
 LONG_SESSION_MS = 45_000
 WITHIN_LONG_SESSION_S = 30.0
 
 
-class Story:
-    """One broker, one group of one client: what was produced, and all who ever took part."""
+class Scenario:
+    """The scenario for one client, with its broker, its produced lines and all its members."""
 
     def __init__(self, library: Library, directory: Path, tool: GroupTool) -> None:
         self.client = library
         self.tool = tool
-        # Long enough for every member to know the topic's partitions before the leader assigns. A
-        # leader that learns of them later joins again, and kafka-python can lose that join when its
-        # poll times out between its assignment and the SyncGroup answer (against Kafka as well).
+        # The delay lets every member learn about the partitions before the leader assigns them.
+        # Otherwise the leader rejoins, and kafka-python can lose that join if its poll times out
+        # before the SyncGroup response. This also happens against Apache Kafka.
         settings = {"group.initial.rebalance.delay.ms": "1000"}
         self.broker = RunningBroker(directory, settings)
         self.lines: list[str] = []
@@ -50,10 +53,10 @@ class Story:
 
     def close(self) -> None:
         for member in self.started:
-            member.die()
+            member.kill()
         self.broker.kill()
 
-    def tell(self) -> None:
+    def run_scenario(self) -> None:
         with self.broker.connect() as wire:
             wire.create_topic(TOPIC, PARTITIONS)
         last = self.dynamic_members_join_leave_and_die()
@@ -62,14 +65,14 @@ class Story:
             members = self.static_members_are_restarted_one_by_one()
         else:
             members = [self.start(client_id) for client_id in ("one", "two", "three")]
-            share(members, PARTITIONS, (4, 4, 4))
+            wait_for_balanced_assignment(members, PARTITIONS)
             self.read_and_commit(members)
         self.the_broker_is_killed_and_restarted(members)
-        self.nothing_of_a_living_group_is_changed()
+        self.active_group_rejects_admin_changes()
         self.everybody_stops(members)
         self.the_tool_resets_and_deletes()
 
-    # -- the acts ---------------------------------------------------------------------------------
+    # -- the phases
 
     def dynamic_members_join_leave_and_die(self) -> Member:
         stays, dies, leaves = members = [
@@ -77,39 +80,39 @@ class Story:
             self.start("dies", SHORT_SESSION_MS),
             self.start("leaves"),
         ]
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
 
         leaves.leave()
-        share([stays, dies], PARTITIONS, (6, 6), WITHIN_LONG_SESSION_S)
+        wait_for_balanced_assignment([stays, dies], PARTITIONS, WITHIN_LONG_SESSION_S)
         self.read_and_commit([stays, dies])
 
-        dies.die()
-        waited_s = share([stays], PARTITIONS, (12,))
-        assert waited_s > 1, "a member was given up while its session lasted"
+        dies.kill()
+        waited_s = wait_for_balanced_assignment([stays], PARTITIONS)
+        assert waited_s > 1, "a member was removed before its session expired"
         self.read_and_commit([stays])
-        self.the_tool_shows([stays])
+        self.assert_tool_shows_members([stays])
         return stays
 
     def static_members_are_restarted_one_by_one(self) -> list[Member]:
-        """One of them is the leader, whose return is the harder case."""
+        """This includes the group's leader, whose restart is the harder case."""
         members = [self.start(name, instance=name) for name in ("one", "two", "three")]
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         self.read_and_commit(members)
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
         before = self.generation()
         for position, restarts in enumerate(members):
             others = [member for member in members if member is not restarts]
             told = [member.changes_count for member in others]
             owned = restarts.owned
             if position == 0:
-                restarts.die()
+                restarts.kill()
             else:
                 restarts.leave()
             back = self.start(restarts.client_id, instance=restarts.instance)
             members[position] = back
-            share(members, PARTITIONS, (4, 4, 4), WITHIN_LONG_SESSION_S)
+            wait_for_balanced_assignment(members, PARTITIONS, WITHIN_LONG_SESSION_S)
             assert back.owned == owned
             assert [member.changes_count for member in others] == told
             assert self.generation() == before
@@ -123,21 +126,22 @@ class Story:
         assert self.committed() == before
         self.produce()
         ends = self.ends()
-        # A member that begins anew may leave its old self behind until its session ends.
-        deadline = time.monotonic() + LONG_SESSION_MS / 1000 + PATIENCE_S
-        while self.committed() != ends:
-            assert time.monotonic() < deadline, [member.story() for member in members]
+
+        def commit_all() -> bool:
             for member in members:
                 member.commit()
-            time.sleep(0.05)
+            return self.committed() == ends
+
+        # A member that rejoins with a new id leaves its old id behind until that session expires.
+        wait_for_clients(members, commit_all, timeout_s=LONG_SESSION_MS / 1000 + TIMEOUT_S)
+        wait_for_clients(members, lambda: set(self.read()) == set(self.lines))
         for value, times in Counter(self.read()).items():
             assert times == 1 or value in self.lines[-LINES:], f"{value} was read {times} times"
-        assert set(self.read()) == set(self.lines)
-        share(members, PARTITIONS, (4, 4, 4))
+        wait_for_balanced_assignment(members, PARTITIONS)
         assert self.member_ids() == ids or not self.client.keeps_member_id
-        self.the_tool_shows(members)
+        self.assert_tool_shows_members(members)
 
-    def nothing_of_a_living_group_is_changed(self) -> None:
+    def active_group_rejects_admin_changes(self) -> None:
         before = self.committed()
         refused = self.ask("--delete", "--group", GROUP)
         assert "GroupNotEmptyException" in refused
@@ -157,12 +161,12 @@ class Story:
         state = self.ask("--describe", "--group", GROUP, "--state")
         assert state.split()[-2:] == ["Empty", "0"], state
         self.produce()
-        self.the_tool_shows_offsets()
+        self.assert_tool_shows_offsets()
 
     def the_tool_resets_and_deletes(self) -> None:
         self.reset_to_earliest()
         assert set(self.committed().values()) == {0}
-        self.the_tool_shows_offsets()
+        self.assert_tool_shows_offsets()
         reader = self.start("reader")
         reader.wait_until(lambda: len(reader.read) >= len(self.lines))
         assert sorted(record.value for record in reader.read) == sorted(self.lines)
@@ -177,7 +181,7 @@ class Story:
         assert GROUP not in self.ask("--list").split()
         assert set(self.committed().values()) == {-1}
 
-    # -- what the acts are made of ----------------------------------------------------------------
+    # -- steps that the phases share
 
     def start(
         self, client_id: str, session_ms: int = LONG_SESSION_MS, instance: str | None = None
@@ -195,19 +199,19 @@ class Story:
         ConfluentKafka().produce(self.broker.bootstrap, TOPIC, records)
 
     def read_and_commit(self, members: list[Member]) -> None:
-        """All that is new comes to those who are there; nobody ever read anything twice."""
+        """Produce more lines, and check that the members read each once and commit them."""
         self.produce()
 
         members[0].wait_until(lambda: len(self.read()) >= len(self.lines))
         assert Counter(self.read()) == Counter(self.lines)
         for member in members:
             self.assert_in_order(member)
-            assert member.commit(), member.story()
+            assert member.commit(), member.diagnostics()
         ends = self.ends()
         members[0].wait_until(lambda: self.committed() == ends)
 
     def read(self) -> list[str]:
-        """What was read by all who ever took part."""
+        """Return the values that all current and former members have read."""
         everything = itertools.chain.from_iterable(member.read for member in self.started)
         return [record.value for record in everything]
 
@@ -219,22 +223,22 @@ class Story:
         for offsets in by_partition.values():
             assert offsets == sorted(offsets)
 
-    # -- what the broker and the tool say ---------------------------------------------------------
+    # -- queries to the broker and the tool
 
-    def describe(self) -> members_truth.Group:
+    def describe(self) -> group_queries.Group:
         with self.broker.connect() as wire:
-            return members_truth.describe(wire, GROUP)
+            return group_queries.describe(wire, GROUP)
 
     def member_ids(self) -> set[str]:
         return {member.member_id for member in self.describe().members}
 
     def generation(self) -> int:
         with self.broker.connect() as wire:
-            return members_truth.generation(wire, GROUP)
+            return group_queries.generation(wire, GROUP)
 
     def committed(self) -> dict[int, int]:
         with self.broker.connect() as wire:
-            return members_truth.committed(wire, GROUP, TOPIC, PARTITIONS)
+            return group_queries.committed(wire, GROUP, TOPIC, PARTITIONS)
 
     def ends(self) -> dict[int, int]:
         with self.broker.connect() as wire:
@@ -247,31 +251,31 @@ class Story:
         arguments = ["--group", GROUP, "--topic", TOPIC, "--to-earliest", "--execute"]
         return self.ask("--reset-offsets", *arguments)
 
-    def the_tool_shows(self, members: list[Member]) -> None:
-        """Everybody with what he has, and the state of the group as a whole."""
+    def assert_tool_shows_members(self, members: list[Member]) -> None:
+        """Check the members, their partitions and the group's state as the tool shows them."""
         group = self.describe()
         ids = {member.client_id: member.member_id for member in group.members}
         expected = {member.client_id: member.owned or frozenset() for member in members}
         assert ids.keys() == expected.keys()
 
-        for row in self.the_tool_shows_offsets():
+        for row in self.assert_tool_shows_offsets():
             assert row["CONSUMER-ID"] == ids[row["CLIENT-ID"]]
             assert row["HOST"] == "/127.0.0.1"
             assert int(row["PARTITION"]) in expected[row["CLIENT-ID"]]
 
-        found = members_truth.rows(self.ask("--describe", "--group", GROUP, "--members"))
+        found = group_queries.rows(self.ask("--describe", "--group", GROUP, "--members"))
         shown = {row["CLIENT-ID"]: (row["CONSUMER-ID"], row["#PARTITIONS"]) for row in found}
         assert shown == {name: (ids[name], str(len(has))) for name, has in expected.items()}
         instances = {row.get("GROUP-INSTANCE-ID") for row in found}
         assert instances == {member.instance for member in members}
 
-        (state,) = members_truth.rows(self.ask("--describe", "--group", GROUP, "--state"))
+        (state,) = group_queries.rows(self.ask("--describe", "--group", GROUP, "--state"))
         assert state["COORDINATOR"] == self.broker.bootstrap
         assert state["ASSIGNMENT-STRATEGY"] == self.client.assignor
         assert (state["STATE"], state["#MEMBERS"]) == ("Stable", str(len(members)))
 
-    def the_tool_shows_offsets(self) -> list[dict[str, str]]:
-        found = members_truth.rows(self.ask("--describe", "--group", GROUP))
+    def assert_tool_shows_offsets(self) -> list[dict[str, str]]:
+        found = group_queries.rows(self.ask("--describe", "--group", GROUP))
         committed, ends = self.committed(), self.ends()
         shown = {
             int(row["PARTITION"]): (row["CURRENT-OFFSET"], row["LOG-END-OFFSET"], row["LAG"])
@@ -285,29 +289,29 @@ class Story:
 
 
 @pytest.fixture(scope="module")
-def stories(
+def scenarios(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[Library, Future[None]]]:
-    """The stories of all clients that were asked for, being told."""
+    """Start the scenarios of all selected clients, and yield their futures."""
     wanted: list[Library] = [
-        item.callspec.params["library"]  # type: ignore[misc]  # pytest calls it an object
+        item.callspec.params["library"]  # type: ignore[misc]  # typed as object
         for item in request.session.items
         if isinstance(item, pytest.Function) and item.path == request.path
     ]
 
-    root = tmp_path_factory.mktemp("stories")  # not in the threads: the factory has no lock
+    root = tmp_path_factory.mktemp("stories")  # The factory is not thread-safe.
 
-    def tell(library: Library) -> None:
+    def run_scenario(library: Library) -> None:
         directory = root / library.name
-        with closing(Story(library, directory, tool)) as story, story.broker:
-            story.tell()
-            story.broker.assert_alive()
+        with closing(Scenario(library, directory, tool)) as scenario, scenario.broker:
+            scenario.run_scenario()
+            scenario.broker.assert_alive()
 
     at_once = 4 if target() is Software.MINIKAFKA else 2
     with GroupTool() as tool, ThreadPoolExecutor(at_once) as executor:
-        yield {library: executor.submit(tell, library) for library in wanted}
+        yield {library: executor.submit(run_scenario, library) for library in wanted}
 
 
 @pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.name)
-def test_the_story(library: Library, stories: dict[Library, Future[None]]) -> None:
-    stories[library].result()
+def test_group_life_cycle(library: Library, scenarios: dict[Library, Future[None]]) -> None:
+    scenarios[library].result()

@@ -1,4 +1,4 @@
-"""The SDK's serializers against a real registry, and against those of confluent-kafka."""
+"""Tests the SDK's serializers against a real registry and against confluent-kafka's serializers."""
 
 import json
 from collections.abc import AsyncIterator, Iterator
@@ -227,17 +227,17 @@ async def test_subject_name_strategies(registry: SchemaRegistry) -> None:
     assert {"shop.Named", "t-shop.Named", "t-key"} <= set(await registry.list_subjects())
 
 
-async def test_an_unknown_id_is_the_records_fault_and_a_wrong_url_is_not(url: str) -> None:
+async def test_unknown_id_is_a_record_error_and_wrong_url_is_a_registry_error(url: str) -> None:
     data = (999_999).to_bytes(5)
     with pytest.raises(ValueError, match="schema id 999999 is unknown"):
         await read(AvroDeserializer(SchemaRegistry(url, max_lag_ms=0)), data)
-    with pytest.raises(ValueError, match="is unknown"):  # a GUID, of which it knows nothing
+    with pytest.raises(ValueError, match="is unknown"):  # This registry has no GUIDs.
         await read(AvroDeserializer(SchemaRegistry(url)), b"\1" * 17)
     with pytest.raises(SchemaRegistryError, match="HTTP 404"):
         await read(AvroDeserializer(SchemaRegistry(f"{url}/wrong")), data)
 
 
-async def test_the_example_of_the_manual(
+async def test_example_from_the_documentation(
     url: str, broker: RunningBroker, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await load_examples("client/serializers.md").with_avro(broker.bootstrap, url)

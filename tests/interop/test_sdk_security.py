@@ -1,4 +1,4 @@
-"""The SDK and the `minikafka` command against one Apache Kafka with a listener of each kind."""
+"""Tests the SDK and the CLI against an Apache Kafka broker with every kind of secured listener."""
 
 import asyncio
 import json
@@ -14,7 +14,7 @@ import pytest
 import trustme
 import uvloop
 from cryptography.hazmat.primitives import serialization
-from harness.broker import RunningBroker, Software, free_port, new_id
+from harness.broker import Listener, RunningBroker, Software, free_port, listener_settings, new_id
 from harness.documents import load_examples
 
 from minikafka_client import (
@@ -39,7 +39,7 @@ class Secured(NamedTuple):
     directory: Path
 
     def options(self, **options: Any) -> dict[str, Any]:
-        """With full paths for the names of files."""
+        """Return the options with file names expanded to full paths."""
         return {k: self.directory / v if k.endswith("file") else v for k, v in options.items()}
 
 
@@ -65,13 +65,9 @@ def write_certificates(directory: Path) -> None:
         (directory / f"{name}.pem").write_bytes(pem + issued.cert_chain_pems[0].bytes())
 
 
-def listener_settings(broker: RunningBroker, addresses: dict[str, str]) -> dict[str, str]:
-    advertised = ",".join(f"{name}://{address}" for name, address in addresses.items())
-    protocols = {**LISTENERS, "PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
+def secured_settings(broker: RunningBroker, listeners: list[Listener]) -> dict[str, str]:
     settings = {
-        "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
-        "advertised.listeners": advertised,
-        "listener.security.protocol.map": ",".join(map(":".join, protocols.items())),
+        **listener_settings(broker, *listeners),
         "num.network.threads": "1",
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": str(broker.directory / "broker.pem"),
@@ -106,15 +102,16 @@ def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     users = [f"-SSCRAM-SHA-{bits}=[name=alice,password={PASSWORD}]" for bits in (256, 512)]
     done = minikafka("storage", "format", "-c", broker.properties_file, "-t", new_id(), *users)
     assert done.returncode == 0, done.stderr
-    addresses = {name: f"127.0.0.1:{free_port()}" for name in LISTENERS}
+    listeners = [Listener(name, free_port(), protocol) for name, protocol in LISTENERS.items()]
+    addresses = {each.name: f"{broker.host}:{each.port}" for each in listeners}
     addresses["PLAINTEXT"] = broker.bootstrap
-    broker.configure(listener_settings(broker, addresses))
+    broker.configure(secured_settings(broker, listeners))
     with broker:
         yield Secured(addresses, directory)
 
 
 def jwt(lifetime_s: float) -> str:
-    """Unsigned, as Kafka's validator for development takes it."""
+    """Return an unsigned token, which Kafka's unsecured validator accepts."""
     claims = {"sub": "alice", "iat": time.time() - 100, "exp": time.time() + lifetime_s}
     parts = (urlsafe_b64encode(json.dumps(each).encode()) for each in ({"alg": "none"}, claims))
     return "".join(f"{part.decode().rstrip('=')}." for part in parts)
@@ -168,10 +165,10 @@ on_both_loops = pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["
 
 @on_both_loops
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_records_go_in_and_out(kafka: Secured, case: str, run: Any) -> None:
+def test_records_round_trip(kafka: Secured, case: str, run: Any) -> None:
     listener, given = ACCEPTED[case]
     address, options, topic = kafka.addresses[listener], kafka.options(**given), f"t{new_id()}"
-    value = bytes(range(256)) * 2000  # many TLS records
+    value = bytes(range(256)) * 2000  # This spans many TLS records.
 
     async def round_trip() -> bytes | None:
         async with Admin(address, **options) as admin, Producer(address, **options) as producer:
@@ -193,7 +190,7 @@ def test_the_error_says_what_is_wrong(kafka: Secured, case: str, run: Any) -> No
     assert PASSWORD not in str(raised.value)
 
 
-async def test_a_broker_that_only_hangs_up_is_explained(kafka: Secured) -> None:
+async def test_silent_disconnect_is_explained(kafka: Secured) -> None:
     async def expect(listener: str, text: str, **options: Any) -> None:
         with pytest.raises(Timeout, match=text):
             await Admin(kafka.addresses[listener], connect_timeout_ms=1500, **options).start()
@@ -215,7 +212,7 @@ async def test_the_host_name_is_verified_unless_that_is_turned_off(kafka: Secure
         assert (await admin.describe_cluster()).nodes
 
 
-async def test_a_missing_right_is_an_authorization_error(kafka: Secured) -> None:
+async def test_missing_acl_is_an_authorization_error(kafka: Secured) -> None:
     address = kafka.addresses["BRIEF"]
     guest = {**CLEAR, "sasl_username": "guest", "sasl_password": "guest"}
     async with Admin(address, **guest) as admin:
@@ -292,7 +289,7 @@ def test_the_command_reads_a_client_properties_file(kafka: Secured, tmp_path: Pa
     assert "user 'alice' was rejected" in refused.stderr
 
 
-async def test_the_examples_of_the_manual(kafka: Secured, tmp_path: Path) -> None:
+async def test_examples_from_the_documentation(kafka: Secured, tmp_path: Path) -> None:
     page, ca = load_examples("client/security.md"), kafka.directory / "ca.pem"
     (tmp_path / "token").write_text(jwt(600))
     await page.with_password(kafka.addresses["SASL"], ca, PASSWORD)

@@ -1,11 +1,11 @@
-"""Every client over every kind of listener and mechanism: `make security`."""
+"""Tests every client with every security protocol and SASL mechanism: `make security`."""
 
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.broker import RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port, listener_settings
 from harness.certificates import Identity
 from harness.clients import ConfluentKafka, Keyed
 from harness.logins import SETTINGS, SHA_256, SHA_512, password_change
@@ -19,24 +19,21 @@ pytestmark = pytest.mark.secured
 PROTOCOLS = {"TLS": "SSL", "MUTUAL": "SSL", "LOGIN": "SASL_PLAINTEXT", "BOTH": "SASL_SSL"}
 MECHANISMS = ("PLAIN", SHA_256, SHA_512, "OAUTHBEARER")
 WAYS = [("TLS", ""), ("MUTUAL", ""), *((n, m) for n in ("LOGIN", "BOTH") for m in MECHANISMS)]
-VALUES = [f"{number}{'x' * 100_000}" for number in range(5)]  # each is several records of TLS
+VALUES = [f"{number}{'x' * 100_000}" for number in range(5)]  # Each spans several TLS records.
 
 
 def secured_settings(broker: RunningBroker, ports: dict[str, int]) -> dict[str, str]:
     root, directory = Identity("CN=root"), broker.directory
     (directory / "ca.pem").write_text(root.pem)
     Identity("CN=alice", root).write_pem(directory / "alice.pem")
-    urls = ",".join(f"{name}://{broker.host}:{port}" for name, port in ports.items())
-    protocols = PROTOCOLS | {"PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
+    listeners = [Listener(name, ports[name], protocol) for name, protocol in PROTOCOLS.items()]
     logins = {
         key.replace(".client.", f".{name}."): value
         for key, value in SETTINGS.items()
         for name in ("login", "both")
     }
     return logins | {
-        "listeners": f"{urls},CONTROLLER://{broker.host}:{broker.controller_port}",
-        "advertised.listeners": urls,
-        "listener.security.protocol.map": ",".join(map(":".join, protocols.items())),
+        **listener_settings(broker, *listeners),
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": Identity("CN=broker", root).write_pem(directory / "broker.pem"),
         "ssl.truststore.type": "PEM",

@@ -1,14 +1,13 @@
-"""Every line of the standard library through consumer groups: four clients, a group of two each.
+"""Four clients each consume every line of the standard library in a group of two members.
 
-While the lines are being produced, one member of each group leaves and another comes, the broker is
-killed and started again, and one member is killed. `harness.journal` says what must hold then.
+While the lines are produced, one member of each group leaves and another joins, the broker is
+killed and restarted, and one member is killed. `harness.journal` checks the result.
 """
 
 from __future__ import annotations
 
 import subprocess
 import sys
-import time
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -31,17 +30,18 @@ from harness.journal import (
     tiles,
 )
 from harness.kcat import Feeder
+from harness.waiting import wait_until
 
 TOPIC = "stdlib"
 PARTITIONS = 6
-PATIENCE_S = 180
+READ_TIMEOUT_S = 180
 JAVA = "kafka-verifiable-consumer"
 UTF_8 = ("-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dsun.stdout.encoding=UTF-8")
 CLIENTS = ("confluent-kafka", "aiokafka", "kafka-python", JAVA)
 
 
 class Member:
-    """A process that reads as a member of the group named like its client, and its journal."""
+    """A member process and its journal. The group has the name of the client."""
 
     def __init__(self, broker: RunningBroker, client: str, name: str, topic: str = TOPIC) -> None:
         self.client = client
@@ -87,12 +87,12 @@ class Member:
     def leave(self) -> None:
         self.process.terminate()
 
-    def die(self) -> None:
+    def kill(self) -> None:
         self.process.kill()
         self.process.wait()
 
     def spans(self) -> list[Span]:
-        """What is in the journal, which goes: some are large."""
+        """Return the spans of the journal, and delete the file because it can be large."""
         read = read_verifiable if self.client == JAVA else read_journal
         found = spans(self.name, read(self.journal))
         self.journal.unlink()
@@ -100,7 +100,7 @@ class Member:
 
 
 class Groups:
-    """The members of all groups, and what the broker says they have committed."""
+    """The members of all groups."""
 
     def __init__(self, broker: RunningBroker) -> None:
         self.broker = broker
@@ -108,14 +108,19 @@ class Groups:
         self.spans: dict[str, list[Span]] = {}
 
     def start(self, name: str) -> list[Member]:
-        """One more member in each group."""
+        """Start one more member in each group."""
         for client, members in self.members.items():
             members.append(Member(self.broker, client, name))
         return [members[-1] for members in self.members.values()]
 
-    def all_committed(self, count: int) -> bool:
-        return all(
-            sum(committed(self.broker, client, TOPIC, PARTITIONS)) >= count for client in CLIENTS
+    def wait_for_commits(self, count: int) -> None:
+        """Wait until every group has committed at least `count` records."""
+        wait_until(
+            lambda: [sum(committed(self.broker, client, TOPIC, PARTITIONS)) for client in CLIENTS],
+            lambda counts: min(counts) >= count,
+            what=f"{count} committed records in every group",
+            timeout_s=READ_TIMEOUT_S,
+            interval_s=0.1,
         )
 
     def read_journals(self) -> None:
@@ -125,11 +130,11 @@ class Groups:
     def end(self) -> None:
         for members in self.members.values():
             for member in members:
-                member.die()
+                member.kill()
 
 
 def committed(broker: RunningBroker, group: str, topic: str, partitions: int) -> list[int]:
-    """The committed offset of each partition, 0 where there is none; asked without joining."""
+    """Return each partition's committed offset, or 0 if it has none, without joining the group."""
     asking = confluent_kafka.Consumer({"bootstrap.servers": broker.bootstrap, "group.id": group})
     try:
         wanted = [confluent_kafka.TopicPartition(topic, index) for index in range(partitions)]
@@ -138,15 +143,13 @@ def committed(broker: RunningBroker, group: str, topic: str, partitions: int) ->
         asking.close()
 
 
-def wait_until(true: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not true():
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.1)
-
-
 def wait_for_all(members: Sequence[Member], true: Callable[[Member], bool]) -> None:
-    wait_until(lambda: all(map(true, members)), true.__name__)
+    wait_until(
+        lambda: all(map(true, members)),
+        what=true.__name__,
+        timeout_s=READ_TIMEOUT_S,
+        interval_s=0.1,
+    )
 
 
 @pytest.fixture(scope="module")
@@ -156,9 +159,11 @@ def lines() -> list[Keyed]:
 
 @pytest.fixture(scope="module")
 def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iterator[Groups]:
-    """What happens; afterwards everybody is gone and every group has committed the whole log."""
+    """Run the scenario. Afterwards, all members have exited and every group has committed
+    everything.
+    """
     quarter = len(lines) // 4
-    # Members that start together begin together, whatever their clients know of the topic by then.
+    # The delay lets members that start together join the same generation.
     settings = {"group.initial.rebalance.delay.ms": "1000"}
     with RunningBroker(tmp_path_factory.mktemp("groups"), settings) as broker:
         with broker.connect() as wire:
@@ -174,16 +179,16 @@ def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iter
             for member in leaving:
                 member.leave()
             staying = groups.start("stays")
-            wait_until(lambda: groups.all_committed(quarter // 2), "an eighth is read")
+            groups.wait_for_commits(quarter // 2)
             broker.kill()
             feeder.feed(lines[2 * quarter : 3 * quarter])
             broker.start()
             wait_for_all(staying, Member.is_assigned)
             feeder.feed(lines[3 * quarter :])
             for member in dying:
-                member.die()
+                member.kill()
             feeder.finish()
-            wait_until(lambda: groups.all_committed(len(lines)), "all is committed")
+            groups.wait_for_commits(len(lines))
             for member in staying:
                 member.leave()
             for member in leaving + staying:
@@ -196,7 +201,7 @@ def groups(tmp_path_factory: pytest.TempPathFactory, lines: list[Keyed]) -> Iter
 
 
 def expected(lines: Sequence[Keyed], client: str) -> list[array[int]]:
-    """The checksums of each partition: kcat sends in order, by the CRC-32 of keys."""
+    """Return each partition's expected checksums. kcat partitions by the CRC-32 of the key."""
     partitions = [array("I") for _ in range(PARTITIONS)]
     for key, value in lines:
         assert key is not None
@@ -217,26 +222,28 @@ def test_every_line_is_read_once_per_committed_position(
         assert len(read) == len(whole)
         wrong = [offset for offset in range(len(whole)) if read[offset] != whole[offset]]
         assert wrong == [], f"{len(wrong)} lines of partition {index} differ"
-        # What was delivered again is the same as well.
+        # Redelivered records are also correct.
         assert all(span.checksums == whole[span.start : span.end] for span in found)
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_each_member_did_a_part_and_none_all(
+def test_every_member_processed_some_but_not_all_lines(
     groups: Groups, client: str, lines: list[Keyed]
 ) -> None:
-    """Otherwise leaving and dying would prove nothing."""
+    """Otherwise, leaving and killing members would prove nothing."""
     done = dict.fromkeys(("leaves", "dies", "stays"), 0)
     for span in groups.spans[client]:
         done[span.member] += span.committed - span.start
     assert all(0 < count < len(lines) for count in done.values()), done
 
 
-@pytest.mark.parametrize(("shift", "fault"), [(0, None), (-100, "begun"), (100, "by nobody")])
-def test_a_commit_that_is_lost_or_made_up_is_found(
+@pytest.mark.parametrize(
+    ("shift", "fault"), [(0, None), (-100, "spans start"), (100, "not committed by any member")]
+)
+def test_lost_or_spurious_commit_is_detected(
     broker: RunningBroker, shift: int, fault: str | None
 ) -> None:
-    """The check can fail: behind the members' backs the committed offset is moved."""
+    """Moving the committed offset between two members must make the check fail."""
     group, topic, half = "confluent-kafka", f"planted{shift}", 2000
     records = [Keyed(b"key", b"%d" % n) for n in range(2 * half)]
     with broker.connect() as wire:
@@ -246,7 +253,7 @@ def test_a_commit_that_is_lost_or_made_up_is_found(
     def read_up_to(name: str, offset: int) -> None:
         member = Member(broker, group, name, topic)
         members.append(member)
-        wait_until(lambda: committed(broker, group, topic, 1) == [offset], "it has read all")
+        wait_until(lambda: committed(broker, group, topic, 1) == [offset], timeout_s=READ_TIMEOUT_S)
         member.leave()
         assert member.process.wait(60) == 0
 
@@ -269,4 +276,4 @@ def test_a_commit_that_is_lost_or_made_up_is_found(
                 tiles(found, 2 * half)
     finally:
         for member in members:
-            member.die()
+            member.kill()

@@ -1,7 +1,6 @@
-"""Every line of the standard library, produced through two kills and read by four clients."""
+"""Every line of the standard library survives two broker kills and is read by four clients."""
 
 import re
-import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -13,10 +12,10 @@ from harness.clients import PYTHON_CLIENTS, Client, Keyed, Stored
 from harness.java import dump_log
 from harness.kcat import Feeder, Kcat
 from harness.segments import segment_files
+from harness.waiting import wait_until
 
 TOPIC = "stdlib"
 PARTITIONS = 6
-PATIENCE_S = 240
 
 
 class Produced(NamedTuple):
@@ -31,7 +30,7 @@ def in_log(broker: RunningBroker) -> int:
 
 @pytest.fixture(scope="module")
 def produced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Produced]:
-    """kcat produces all lines; meanwhile the broker is killed -9 and started again, twice."""
+    """Produce all lines with kcat, while the broker is killed and restarted twice."""
     lines = corpus.lines()
     third = len(lines) // 3
     with RunningBroker(tmp_path_factory.mktemp("stdlib")) as broker:
@@ -53,11 +52,10 @@ def produced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Produced]:
 
 
 def kill_between(broker: RunningBroker, at_least: int, fewer_than: int) -> None:
-    """SIGKILL once so many lines are in the log, while more of those fed are on their way."""
-    deadline = time.monotonic() + PATIENCE_S
-    while (stored := in_log(broker)) < at_least:
-        assert time.monotonic() < deadline, f"{stored} of {at_least} lines are in the log"
-        time.sleep(0.002)
+    """Kill the broker once it has `at_least` lines, while more lines are in flight."""
+    stored = wait_until(
+        lambda: in_log(broker), lambda count: count >= at_least, timeout_s=240, interval_s=0.002
+    )
     broker.kill()
     assert stored < fewer_than, "everything fed was stored before the broker was killed"
 
@@ -69,7 +67,7 @@ def by_key(records: Sequence[Keyed] | Sequence[Stored]) -> dict[bytes | None, li
     return grouped
 
 
-def test_the_corpus_is_worth_the_name() -> None:
+def test_corpus_is_large_and_has_empty_lines() -> None:
     lines = corpus.lines()
     assert len(lines) > 200_000
     assert sum(len(line.value or b"") for line in lines) > 8_000_000
@@ -93,7 +91,7 @@ def test_each_client_reads_the_same_lines(produced: Produced, client: Client) ->
 
 
 def test_kafka_finds_every_batch_in_the_files(produced: Produced) -> None:
-    """Last, because it stops the broker: what two kills and a clean stop left on disk."""
+    """This test must run last, because it stops the broker."""
     produced.broker.assert_alive()
     produced.broker.stop()
     count = 0

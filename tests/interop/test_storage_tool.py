@@ -1,4 +1,4 @@
-"""`minikafka storage` beside Kafka's own kafka-storage: the same questions, the same lines."""
+"""`minikafka storage` prints and writes the same as Kafka's kafka-storage tool."""
 
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
@@ -28,7 +28,7 @@ def host() -> Iterator[ToolHost]:
 
 
 def both(host: ToolHost, *words: str) -> tuple[tuple[int, str], tuple[int, str]]:
-    """(exit code, what is printed) of Kafka's tool and of ours."""
+    """Run Kafka's tool and minikafka's, and return the exit status and the output of each."""
     theirs = host.run(apache.TOOLS["kafka-storage"], *words)
     printed = StringIO()
     with redirect_stdout(printed), redirect_stderr(printed):
@@ -36,7 +36,7 @@ def both(host: ToolHost, *words: str) -> tuple[tuple[int, str], tuple[int, str]]
     return theirs, (code, printed.getvalue().replace("minikafka storage: ", ""))
 
 
-def test_releases_begin_with_the_same_features(host: ToolHost) -> None:
+def test_releases_map_to_the_same_features(host: ToolHost) -> None:
     theirs, ours = both(host, "version-mapping")
     assert ours == theirs
     for release in (*RELEASES.split(), *LATER_RELEASES.split()):
@@ -44,7 +44,7 @@ def test_releases_begin_with_the_same_features(host: ToolHost) -> None:
         assert ours == theirs
 
 
-def test_levels_need_the_same_of_others(host: ToolHost) -> None:
+def test_feature_dependencies_are_the_same(host: ToolHost) -> None:
     levels = [
         f"{name}={level}"
         for name, (lowest, highest) in SUPPORTED.items()
@@ -55,7 +55,7 @@ def test_levels_need_the_same_of_others(host: ToolHost) -> None:
         assert ours == theirs
 
 
-def test_first_users_are_the_same_records(host: ToolHost, tmp_path: Path) -> None:
+def test_initial_scram_users_are_the_same_records(host: ToolHost, tmp_path: Path) -> None:
     users = (
         'SCRAM-SHA-256=[name=alice,iterations=8192,salt="c2FsdA==",password="alice=secret"]',
         "SCRAM-SHA-512=[name=älice,salt=c2FsdA,password=ä b]",

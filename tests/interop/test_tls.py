@@ -1,10 +1,10 @@
-"""Java's client over mutual TLS, with stores that keytool has written."""
+"""Tests the Java client over mutual TLS, with stores that keytool has written."""
 
 import subprocess
 from pathlib import Path
 
 from harness import apache
-from harness.broker import RunningBroker, free_port
+from harness.broker import Listener, RunningBroker, free_port, listener_settings
 from harness.certificates import Identity
 from harness.java import tool
 
@@ -26,7 +26,7 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
         *("-srcstorepass", "store-secret", "-destkeystore", tmp_path / "broker.jks"),
         *("-deststoretype", "JKS", "-deststorepass", "store-secret", "-destkeypass", "key-secret"),
     )
-    keytool(  # PKCS12, whatever its name
+    keytool(  # The format is PKCS12, despite the file name.
         *("-importcert", "-file", tmp_path / "root.pem", "-keystore", tmp_path / "trust.jks"),
         *("-storepass", "trust-secret"),
     )
@@ -41,19 +41,18 @@ def test_javas_client_writes_and_reads_with_keytools_stores(tmp_path: Path) -> N
     }
     properties = tmp_path / "client.properties"
     properties.write_text("".join(f"{key}={value}\n" for key, value in client.items()))
-    broker, secured = RunningBroker(tmp_path / "broker"), f"127.0.0.1:{free_port()}"
-    advertised = f"PLAINTEXT://{broker.bootstrap},SSL://{secured}"
+    broker, port = RunningBroker(tmp_path / "broker"), free_port()
+    secured = f"{broker.host}:{port}"
     broker.configure(
         trust
         | {
-            "listeners": f"{advertised},CONTROLLER://127.0.0.1:{broker.controller_port}",
-            "advertised.listeners": advertised,
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
+            **listener_settings(broker, Listener("SSL", port, "SSL")),
             "ssl.keystore.location": str(tmp_path / "broker.jks"),
             "ssl.keystore.password": "store-secret",
             "ssl.key.password": "key-secret",
             "ssl.client.auth": "required",
-            "ssl.principal.mapping.rules": "RULE:^CN=Doe., (Jo),O=Shop$/$1/L",  # and nobody else
+            # No other subject matches.
+            "ssl.principal.mapping.rules": "RULE:^CN=Doe., (Jo),O=Shop$/$1/L",
         }
     )
     lines = [f"{number}-{'x' * 200_000}" for number in range(10)]

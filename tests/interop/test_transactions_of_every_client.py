@@ -1,11 +1,11 @@
-"""Every foreign client writes in transactions on three nodes, and reads only what was committed."""
+"""Every third-party client writes transactions to three nodes and reads only committed records."""
 
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
-from harness import members_truth
+from harness import group_queries
 from harness.cluster import RunningCluster
 from harness.members import LIBRARIES, Library, Member
 from harness.transactional_producers import PROGRAMS, TransactionalProducer
@@ -39,7 +39,7 @@ def test_commit_abort_and_fencing(cluster: RunningCluster, library: Library) -> 
     name, where = library.name, cluster.bootstrap
     group = f"input-of-{name}"
     cluster.create_topic(name, PARTITIONS)
-    # franz-go commits only offsets that it has consumed; test_exactly_once.py has those.
+    # franz-go commits only offsets that it has consumed, which test_exactly_once.py covers.
     sends_offsets = name != "franz-go"
 
     def transaction(value: str, offset: int) -> list[str]:
@@ -60,5 +60,5 @@ def test_commit_abort_and_fencing(cluster: RunningCluster, library: Library) -> 
         assert re.search("(?i)fence|epoch|code = 90", zombie.refusal("commit") or "accepted")
         assert_reads(reader, "first", "second", "third")
 
-    with cluster.coordinator(group).peer() as peer:
-        assert members_truth.committed(peer, group, name, 1) == {0: 3 if sends_offsets else -1}
+    with cluster.coordinator(group).peer(60) as peer:
+        assert group_queries.committed(peer, group, name, 1) == {0: 3 if sends_offsets else -1}

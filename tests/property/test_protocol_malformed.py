@@ -1,4 +1,4 @@
-"""No bytes make a decoder raise anything but ProtocolError, loop long or allocate much."""
+"""For any input, decoders raise only ProtocolError, finish quickly and allocate little memory."""
 
 import contextlib
 import random
@@ -26,7 +26,7 @@ EVERYTHING = [
     for cls in CLASSES.values()
     for version in range(cls.versions[0], cls.versions[1] + 1)
 ]
-# Lengths, counts and varints that promise more than there is, or that no length may be.
+# These lengths, counts and varints are invalid or exceed the available data.
 HOSTILE = [
     b"\x7f\xff\xff\xff",
     b"\x80\x00\x00\x00",
@@ -43,7 +43,7 @@ HOSTILE = [
 
 
 def attempt(cls: type[Message], version: int, data: bytes) -> None:
-    """What decodes must be within the input, and must be encodable again."""
+    """Decode `data`. If that succeeds, check that the message can be encoded and decoded again."""
     try:
         message, end = decode(cls, version, data)
     except ProtocolError:
@@ -56,10 +56,10 @@ def attempt(cls: type[Message], version: int, data: bytes) -> None:
 def mutations(data: bytes, source: random.Random) -> Iterator[bytes]:
     for _ in range(12):
         yield data[: source.randrange(len(data) + 1)]
-        place = source.randrange(len(data) + 1)
+        position = source.randrange(len(data) + 1)
         hostile = source.choice(HOSTILE)
-        yield data[:place] + hostile + data[place:]
-        yield data[:place] + hostile + data[place + len(hostile) :]
+        yield data[:position] + hostile + data[position:]
+        yield data[:position] + hostile + data[position + len(hostile) :]
         flipped = bytearray(data or b"\0")
         for _ in range(source.choice((1, 1, 2, 8))):
             flipped[source.randrange(len(flipped))] = source.choice((0, 1, 0x7F, 0x80, 0xFF))
@@ -84,7 +84,7 @@ def test_random_bytes_in_every_class_and_version() -> None:
 
 @pytest.mark.parametrize("pattern", HOSTILE, ids=bytes.hex)
 def test_hostile_lengths_allocate_nothing(pattern: bytes) -> None:
-    for cls, version in EVERYTHING:  # compiles outside of the measured part
+    for cls, version in EVERYTHING:  # Compile the decoders before measuring.
         attempt(cls, version, b"")
     tracemalloc.start()
     try:
@@ -99,7 +99,7 @@ def test_hostile_lengths_allocate_nothing(pattern: bytes) -> None:
 
 @settings(max_examples=200)
 @given(st.binary(max_size=80))
-def test_heads_of_frames_and_records(data: bytes) -> None:
+def test_random_request_headers_and_record_prefixes(data: bytes) -> None:
     with contextlib.suppress(ProtocolError):
         split_request(data)
     with contextlib.suppress(ProtocolError):

@@ -1,4 +1,4 @@
-"""The fast walk over record boundaries says the same as reading record after record."""
+"""The fast scan of record boundaries gives the same result as decoding each record."""
 
 import pytest
 from hypothesis import example, given, settings
@@ -15,7 +15,7 @@ Outcome = tuple[int, int, bool] | str
 
 
 def plainly(data: bytes, count: int) -> Outcome:
-    """What `walk` should find."""
+    """Compute the expected result of `walk_records` by decoding each record."""
     start = 0
     seen = []
     try:
@@ -43,7 +43,7 @@ def compare(data: bytes, count: int) -> None:
 
 @st.composite
 def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
-    """Stretches of records that look alike, as producers write them, some of them long."""
+    """Generate runs of similar records, as producers write them."""
     records: list[bytes] = []
     first_offset = draw(st.sampled_from([0, 0, 0, 20, 8150]))
     for _ in range(draw(st.integers(1, 4))):
@@ -73,7 +73,7 @@ def bodies(draw: st.DrawFn) -> tuple[bytes, int]:
 
 @given(bodies())
 @settings(max_examples=150)
-def test_sound_bodies(body: tuple[bytes, int]) -> None:
+def test_valid_bodies(body: tuple[bytes, int]) -> None:
     data, count = body
     expected = plainly(data, count)
     assert not isinstance(expected, str)
@@ -82,7 +82,7 @@ def test_sound_bodies(body: tuple[bytes, int]) -> None:
 
 @given(bodies(), st.data())
 @settings(max_examples=300)
-def test_mangled_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
+def test_corrupted_bodies(body: tuple[bytes, int], data: st.DataObject) -> None:
     mangled, count = bytearray(body[0]), body[1]
     for _ in range(data.draw(st.integers(0, 3))):
         at = data.draw(st.integers(0, len(mangled) - 1))

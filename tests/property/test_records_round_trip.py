@@ -1,4 +1,4 @@
-"""What is built is read, whatever it is; what is mangled is refused, however it is mangled."""
+"""Any built batch can be decoded, and corrupted batches raise only the expected errors."""
 
 from contextlib import suppress
 
@@ -84,7 +84,7 @@ def test_a_validated_batch_holds_the_same_records(
 
 @st.composite
 def mangled(draw: st.DrawFn) -> bytes:
-    """A batch with some bytes changed, added or gone; sometimes with its CRC made right."""
+    """Generate a batch with changed, added or removed bytes, sometimes with a matching CRC."""
     data = bytearray(build_batch(draw(FIELDS), codec=draw(CODECS)))
     for _ in range(draw(st.integers(1, 4))):
         at = draw(st.integers(0, max(len(data) - 1, 0)))
@@ -106,7 +106,7 @@ def mangled(draw: st.DrawFn) -> bytes:
 
 @given(mangled(), RULES, st.integers(3, 13))
 @settings(max_examples=500)
-def test_mangled_bytes_meet_kafka_errors_only(
+def test_corrupted_batches_raise_only_kafka_errors(
     data: bytes, rules: ProduceRules, version: int
 ) -> None:
     payload = memoryview(bytearray(data))
@@ -127,7 +127,7 @@ def test_mangled_bytes_meet_kafka_errors_only(
 
 @given(st.binary(max_size=300), st.integers(3, 13))
 @settings(max_examples=200)
-def test_any_bytes_meet_kafka_errors_only(data: bytes, version: int) -> None:
+def test_random_bytes_raise_only_kafka_errors(data: bytes, version: int) -> None:
     with pytest.raises(KafkaError):
         validate(require_one_batch(memoryview(bytearray(data)), version), ProduceRules(), WALL_MS)
 

@@ -1,4 +1,4 @@
-"""Whatever happens to a streams group: a task is active once, and in a process at most once."""
+"""In a streams group, a task is active on at most one member and runs at most once per process."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def beat(thread: Thread) -> None:
 
 
 def check_owners(bench: Bench, threads: list[Thread]) -> None:
-    """Among the members; who was thrown out may not know it yet."""
+    """Assert that no task has two owners. Removed members may not know yet, and are ignored."""
     group = bench.shard.state.modern_groups.get("g")
     members = [each for each in threads if group and each.member_id in group.members]
     active = [task for each in members for task in each.active]
@@ -52,7 +52,7 @@ def disturb(bench: Bench, random: Random, threads: list[Thread], name: str) -> N
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_no_task_has_two_owners_and_the_group_comes_to_rest(seed: int) -> None:
+def test_no_task_has_two_owners_and_the_group_becomes_stable(seed: int) -> None:
     random, bench = Random(seed), Bench()
     for name, size in (("t", 5), ("log", 5), ("u", 2)):
         bench.add_topic(name, size)

@@ -1,4 +1,4 @@
-"""The readers of JKS, PEM and subjects: what was written reads back, and damage is refused."""
+"""The parsers for JKS, PEM and certificate subjects accept valid input and reject damaged input."""
 
 from contextlib import suppress
 
@@ -59,7 +59,7 @@ def test_a_damaged_jks_is_refused(changes) -> None:
     if store != STORE:
         with pytest.raises((StoreError, DerError)):
             jks.read_keys(store, "secret", "secret")
-    with suppress(StoreError, DerError):  # unchecked, the damage reaches every part of the reader
+    with suppress(StoreError, DerError):  # Without the checksum, all of the parser is reached.
         assert [e.key_pem.decode() for e in jks.read_keys(store, None, "secret")] in (
             [],
             [IDENTITIES[1].key_pem()],
@@ -90,8 +90,8 @@ parts = st.dictionaries(st.sampled_from(list(OIDS)), values, min_size=1, max_siz
 @seeded
 @thorough
 @given(st.lists(parts, max_size=4))
-def test_a_subject_reads_back_and_so_is_nobody_elses(name: list[dict[str, str]]) -> None:
-    """Another library reads the text: no value can pass for a further part of the name."""
+def test_subject_round_trips_and_cannot_be_forged(name: list[dict[str, str]]) -> None:
+    """Another library parses the text, which shows that no value can forge a part of the name."""
 
     def attribute(oid: str, value: str) -> bytes:
         return der(0x30, der(6, OIDS[oid]), der(0x0C, value.encode()))
@@ -107,7 +107,9 @@ TOKENS = [*"()[]^$.*+?|-&,ab1", "(?i)", "(?:", "(?<n>", r"\p{Alpha}", r"\Q", r"\
 @seeded
 @thorough
 @given(st.lists(st.sampled_from(TOKENS), max_size=8), st.text("$01{n}\\a", max_size=5))
-def test_any_rule_is_taken_or_refused(pattern: list[str], replacement: str) -> None:
+def test_any_mapping_rule_is_accepted_or_rejected_cleanly(
+    pattern: list[str], replacement: str
+) -> None:
     with suppress(SecurityConfigError):
         mapper = SslPrincipalMapper(f"RULE:{''.join(pattern)}/{replacement}/,DEFAULT")
         assert all(mapper.name_of(subject) is not None for subject in ("", "a", "ab1"))

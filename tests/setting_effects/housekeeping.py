@@ -1,9 +1,10 @@
-"""Probes of the cleaner, the flusher and the metadata log's upkeep, on real processes."""
+"""Probes for the log cleaner, flushing and metadata log retention. They need real processes."""
 
 import asyncio
 import re
 from pathlib import PurePath
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.server.raft_core.snapshots import parse_snapshot_name
 from minikafka_client import ResourceType
 from setting_effects.logs import METADATA_LOG
@@ -16,8 +17,8 @@ EAGER_CLEANER = {"log.cleaner.backoff.ms": 300}
 async def write_dirty_segment(cluster, key_count, value=b""):
     await cluster.create_topic(cleanup_policy="compact", segment_ms=500_000)
     for key in range(key_count):
-        assert await cluster.produce(value, key=b"%d" % key, age_s=1000) == 0
-    assert await cluster.produce(key=b"in the next segment") == 0
+        assert await cluster.produce(value, key=b"%d" % key, age_s=1000) == ErrorCode.NONE
+    assert await cluster.produce(key=b"in the next segment") == ErrorCode.NONE
 
 
 async def stop_compacting(cluster):
@@ -49,7 +50,7 @@ async def disabled_cleaner(cluster):
     given=EAGER_CLEANER,
 )
 async def a_pass_ends_when_the_offset_map_is_full(cluster):
-    """Shares a cluster with `throttled_cleaner`, whose rate keeps the passes apart."""
+    """This shares a cluster with `throttled_cleaner`, whose low rate separates the passes."""
     await write_dirty_segment(cluster, 100)  # Apache Kafka's map holds 87 keys, minikafka's 13.
     await cluster.until(lambda: cleaned_offset(cluster), 10)
     assert cleaned_offset(cluster) < 100
@@ -58,7 +59,9 @@ async def a_pass_ends_when_the_offset_map_is_full(cluster):
 
 @probe({"log.cleaner.io.max.bytes.per.second": "5000.0"}, given=EAGER_CLEANER)
 async def throttled_cleaner(cluster):
-    """Keeps the cleaner busy until the restart, so it must follow the cleaner's other probes."""
+    """This keeps the cleaner busy until the restart, so it must be the last probe of
+    the cleaner.
+    """
     await write_dirty_segment(cluster, 2, bytes(120_000))
     await assert_stays_dirty(cluster)
     await stop_compacting(cluster)
@@ -87,7 +90,7 @@ async def write_a_megabyte_of_metadata(cluster):
 
 
 def latest_snapshot(cluster):
-    """Its end offset and epoch."""
+    """Return the end offset and the epoch of the latest metadata snapshot."""
     names = (PurePath(path).name for path in cluster.files(".checkpoint", METADATA_LOG))
     return max(map(parse_snapshot_name, names), default=(0, 0))
 

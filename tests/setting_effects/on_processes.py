@@ -1,6 +1,6 @@
-"""The probes on broker processes of Apache Kafka and of minikafka: `make setting-effects`.
+"""Runs the probes on Apache Kafka and minikafka processes: `make setting-effects`.
 
-A JVM takes seconds to start, so probes whose settings do not disturb each other share a cluster.
+A JVM takes seconds to start, so probes whose settings do not conflict share a cluster.
 """
 
 import pytest
@@ -57,13 +57,13 @@ CLUSTERS = {
         replicas.leaders_are_balanced,
     ],
     "lag": [
-        coordinators.a_batch_waits_for_the_transaction_before,
+        coordinators.batch_waits_for_the_previous_transaction,
         replicas.a_follower_that_lags_leaves_the_isr,
-        replicas.a_broker_stops_without_asking,
+        replicas.uncontrolled_shutdown,
     ],
     "sessions": [
-        replicas.followers_wait_for_enough,
-        replicas.a_silent_broker_is_fenced,
+        replicas.followers_wait_for_min_bytes,
+        replicas.unresponsive_broker_is_fenced,
         replicas.leaders_stay,
         replicas.a_broker_without_a_controller_gives_up,
     ],
@@ -98,7 +98,7 @@ CLUSTERS = {
     ],
 }
 SIMULATED_ONLY = [replicas.partition_limit, replicas.response_limit]
-"""They look at a follower's log between any two of its fetches."""
+"""These probes inspect a follower's log between any two of its fetches."""
 
 ALTERED_CLUSTERS = {
     name: probes for name, probes in CLUSTERS.items() if all(each.is_dynamic for each in probes)
@@ -115,7 +115,7 @@ TRIALS = [
 
 @pytest.mark.parametrize("software", Software, ids=lambda software: software.name.lower())
 @pytest.mark.parametrize(("probes", "altered"), TRIALS)
-def test_the_settings_act(probes, altered, software, tmp_path):
+def test_settings_take_effect(probes, altered, software, tmp_path):
     if software is Software.APACHE and probes is CLUSTERS["throttles"] and not altered:
         pytest.skip("Apache Kafka 4.3 ignores replication throttles in its file")
     Trial(*probes, altered=altered).run_processes(software, tmp_path)

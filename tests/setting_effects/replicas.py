@@ -1,4 +1,4 @@
-"""Probes of the settings of replication and of the brokers' life in a cluster."""
+"""Probes for the settings of replication, broker sessions and shutdown."""
 
 import asyncio
 
@@ -22,7 +22,7 @@ async def a_follower_that_lags_leaves_the_isr(cluster):
 
 
 @probe({"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 100}, nodes=2)
-async def a_silent_broker_is_fenced(cluster):
+async def unresponsive_broker_is_fenced(cluster):
     async def is_fenced():
         return len(await cluster.listed_brokers()) == 1
 
@@ -32,7 +32,7 @@ async def a_silent_broker_is_fenced(cluster):
 
 
 @probe({"replica.fetch.min.bytes": 5000, "replica.fetch.wait.max.ms": 4000}, nodes=2)
-async def followers_wait_for_enough(cluster):
+async def followers_wait_for_min_bytes(cluster):
     await cluster.create_topic(replicas=(1, 2))
     await asyncio.sleep(5)
     await cluster.produce(acks=-1)
@@ -85,7 +85,7 @@ async def leaders_stay(cluster):
 
 
 @probe({"controlled.shutdown.enable": "false"}, nodes=2)
-async def a_broker_stops_without_asking(cluster):
+async def uncontrolled_shutdown(cluster):
     with cluster.paused(1), cluster.takes(0, 1 + 5 * cluster.slack_s):
         await cluster.stop(2)
 
@@ -100,10 +100,10 @@ async def a_broker_without_a_controller_gives_up(cluster):
 
 
 async def add_a_throttled_replica(cluster, side):
-    """Broker 1 becomes a follower of broker 2, and does not catch up."""
+    """Add broker 1 as a throttled follower of broker 2, and check that it does not catch up."""
     await cluster.create_topic(replicas=(2,), **{f"{side}.replication.throttled.replicas": "*"})
     for _ in range(4):
-        assert await cluster.produce(bytes(600_000), broker=2) == 0
+        assert await cluster.produce(bytes(600_000), broker=2) == ErrorCode.NONE
     await cluster.admin.alter_partition_reassignments({TopicPartition(cluster.name, 0): [2, 1]})
     await asyncio.sleep(3 + cluster.slack_s)
     assert await has(cluster, isr_nodes=[2])

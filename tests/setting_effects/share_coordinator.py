@@ -19,7 +19,7 @@ SNAPSHOT, UPDATE = 0, 1
 
 
 async def find(cluster):
-    """The key of a new topic's partition, and its coordinator once that has loaded."""
+    """Create a topic, and return its share partition key and the id of the key's coordinator."""
     await cluster.create_topic()
     metadata = await cluster.ask(
         MetadataRequest(topics=[MetadataRequestTopic(name=cluster.name)]), 12
@@ -81,7 +81,7 @@ async def share_state_topic(cluster):
 )
 async def share_state_log(cluster):
     key, broker = await find(cluster)
-    assert await initialized(cluster, key, broker) == 0
+    assert await initialized(cluster, key, broker) == ErrorCode.NONE
     for offset in range(1, 6):
         data = write.PartitionData(start_offset=offset)
         topic = write.WriteStateData(topic_id=key.topic_id, partitions=[data])
@@ -96,8 +96,8 @@ async def share_state_log(cluster):
     assert [each.key[1] for each in own[:6]] == [SNAPSHOT, UPDATE, UPDATE] * 2
 
     async def is_pruned():
-        place = TopicPartition(TOPIC, 0)
-        starts = await cluster.admin.list_offsets({place: -2})
-        return starts[place].offset > own[5].offset
+        topic_partition = TopicPartition(TOPIC, 0)
+        starts = await cluster.admin.list_offsets({topic_partition: -2})
+        return starts[topic_partition].offset > own[5].offset
 
     await cluster.until(is_pruned, 12)

@@ -1,6 +1,7 @@
-"""Every setting acts: from the file, when altered, and after a restart. A new one needs a probe.
+"""Every setting takes effect from the file, when altered, and after a restart.
 
-These tests run in the simulation; `on_processes.py` runs the same probes on Apache Kafka.
+A new setting needs a probe. These tests run in the simulation, and `on_processes.py` runs the same
+probes on processes of minikafka and Apache Kafka.
 """
 
 from itertools import chain
@@ -48,46 +49,46 @@ NOT_IN_KAFKA = {
     "minikafka.send.path": "cluster/test_wire_bad_input.py",
     "minikafka.uvloop.enable": "unit/node/test_main_process.py",
 }
-"""Settings of minikafka's own, and where they are tested."""
-OF_QUOTAS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
-"""See `simulation/test_client_quotas.py`."""
-OF_LOGINS = {
+"""The settings that only minikafka has, and the file that tests each."""
+QUOTA_SETTINGS = {"controller.quota.window.num", "controller.quota.window.size.seconds"}
+"""These settings are tested in `simulation/test_client_quotas.py`."""
+SASL_SETTINGS = {
     *SaslSettings.declarations,
     "connection.failed.authentication.delay.ms",
     "connections.max.reauth.ms",
 }
-"""They need listeners with SASL, which the tests in `simulation/sasl` and `unit/security` have."""
-OF_RIGHTS = set(AuthorizerSettings.declarations)
-"""They need several principals, which `simulation/rights` has."""
-OF_TLS = {*SslSettings.declarations, "security.inter.broker.protocol"}
-"""The simulation has no TLS; `unit/security/tls` shows what each of them does."""
+"""These settings need SASL listeners, and are tested in `simulation/sasl` and `unit/security`."""
+ACL_SETTINGS = set(AuthorizerSettings.declarations)
+"""These settings need several principals, and are tested in `simulation/rights`."""
+TLS_SETTINGS = {*SslSettings.declarations, "security.inter.broker.protocol"}
+"""The simulation has no TLS, so these settings are tested in `unit/security/tls`."""
 
 
 @pytest.mark.parametrize("name", PROBES)
-def test_the_settings_act(name):
+def test_settings_take_effect(name):
     Trial(PROBES[name]).simulate()
 
 
 @pytest.mark.parametrize("name", [name for name in PROBES if PROBES[name].is_dynamic])
-def test_the_settings_act_when_altered(name):
+def test_settings_take_effect_when_altered(name):
     Trial(PROBES[name], altered=True).simulate()
 
 
 @pytest.mark.parametrize("key", BY_SETTING)
-def test_a_setting_that_is_ignored_is_noticed(key):
+def test_probe_fails_without_its_setting(key):
     with pytest.raises(ExceptionGroup) as failures:
         Trial(BY_SETTING[key].without(key)).simulate()
     assert failures.group_contains(AssertionError)
 
 
-def test_tuned_parts_hold_their_values():
+def test_tuning_settings_reach_their_components():
     Trial(tuning.tuned_parts).simulate()
 
 
-def test_none_is_forgotten():
+def test_every_setting_has_a_test():
     acted_upon = {k for k, s in BrokerSettings.declarations.items() if s.acted_upon}
     assert acted_upon == settings_of(ALL_PROBES.values()).union(
-        tuning.HELD_AT, NOT_IN_KAFKA, OF_QUOTAS, OF_LOGINS, OF_RIGHTS, OF_TLS
+        tuning.HELD_AT, NOT_IN_KAFKA, QUOTA_SETTINGS, SASL_SETTINGS, ACL_SETTINGS, TLS_SETTINGS
     )
     for key, file in NOT_IN_KAFKA.items():
         assert key.startswith("minikafka.")
@@ -95,7 +96,7 @@ def test_none_is_forgotten():
     tests = Path(__file__).parents[1]
     files = [*tests.glob("simulation/sasl/*.py"), *tests.glob("unit/security/*.py")]
     of_logins = "".join(file.read_text() for file in files)
-    assert [key for key in OF_LOGINS if key not in of_logins] == []
+    assert [key for key in SASL_SETTINGS if key not in of_logins] == []
 
 
 def test_every_probe_runs_on_processes():

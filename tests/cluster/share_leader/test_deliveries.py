@@ -1,4 +1,4 @@
-"""What the leader of a partition does for a share group, as Apache Kafka does it too."""
+"""Tests how a partition leader delivers records to a share group, as Apache Kafka does."""
 
 import asyncio
 
@@ -23,14 +23,14 @@ async def test_a_worker_gets_whole_batches_or_exactly_its_limit(queue, world):
     assert (one.carried, len(one.partitions[0].acquired_records)) == ([0, 5], 2)
     assert await one.take(max_records=2, **RECORD_LIMIT) == [(10, 11, 1)]
     assert (await other.take(max_records=1), other.carried) == ([(12, 14, 1)], [10])
-    assert await one.acknowledge((6, 7, RELEASE)) == 0
+    assert await one.acknowledge((6, 7, RELEASE)) == ErrorCode.NONE
     assert await other.take(max_records=3, **RECORD_LIMIT) == [(6, 7, 2), (15, 15, 1)]
     assert other.carried == [5, 10, 15]
     assert await one.take(max_bytes=1) == [(16, 19, 1)]
 
 
 @queue_scenario()
-async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(queue, world):
+async def test_acknowledgements_for_a_partition_apply_atomically(queue, world):
     await queue.create()
     await queue.put(5, 5)
     one, other = await queue.worker(), await queue.worker()
@@ -39,12 +39,12 @@ async def test_what_a_request_says_of_a_partition_counts_wholly_or_not_at_all(qu
     for senseless in ((1, 0, ACCEPT), (0, 2, [1, 1]), (0, 0, 5), (0, 0, RENEW), (10, 10, ACCEPT)):
         assert await one.acknowledge(senseless) == ErrorCode.INVALID_REQUEST
     assert await other.fetch() == []
-    assert await one.acknowledge((0, 4, [ACCEPT, RELEASE, REJECT, GAP, ACCEPT])) == 0
+    assert await one.acknowledge((0, 4, [ACCEPT, RELEASE, REJECT, GAP, ACCEPT])) == ErrorCode.NONE
     assert (await other.take(), await queue.finished()) == ([(1, 1, 2)], 4)
 
 
 @queue_scenario()
-async def test_a_session_counts_requests_and_ends_with_its_connection(queue, world):
+async def test_share_session_checks_epochs_and_ends_with_its_connection(queue, world):
     await queue.create()
     await queue.put(3)
     one, other = await queue.worker(), await queue.worker()
@@ -62,20 +62,20 @@ async def test_a_session_counts_requests_and_ends_with_its_connection(queue, wor
 
 
 @queue_scenario()
-async def test_the_lock_of_one_record_is_renewed_and_that_of_the_other_ends(queue, world):
+async def test_renewed_lock_is_kept_while_the_other_expires(queue, world):
     await queue.create(record_lock_duration_ms=3000)
     await queue.put(2)
     one, other = await queue.worker(), await queue.worker()
     assert await one.take() == [(0, 1, 1)]
     await asyncio.sleep(1.5)
-    assert await one.acknowledge((0, 0, RENEW), is_renew_ack=True) == 0
+    assert await one.acknowledge((0, 0, RENEW), is_renew_ack=True) == ErrorCode.NONE
     assert await other.fetch(max_wait_ms=20_000) == [(1, 1, 2)]
     assert await one.acknowledge((1, 1, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
-    assert await one.acknowledge((0, 0, ACCEPT)) == 0
+    assert await one.acknowledge((0, 0, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario()
-async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
+async def test_poison_record_does_not_archive_its_neighbours(queue, world):
     await queue.create()
     await queue.put(16)
     worker, with_poison, done = await queue.worker(), [], []
@@ -90,7 +90,7 @@ async def test_a_poisonous_record_takes_no_neighbour_along(queue, world):
 
 
 @queue_scenario()
-async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world):
+async def test_read_committed_group_gets_no_aborted_records(queue, world):
     await queue.create(isolation_level="read_committed")
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         for end in (producer.abort_transaction, producer.commit_transaction):
@@ -100,14 +100,14 @@ async def test_a_group_that_reads_committed_gets_no_aborted_record(queue, world)
     worker, offsets = await queue.worker(), []
     while 5 not in offsets:
         offsets += [n for first, last, _ in await worker.take() for n in range(first, last + 1)]
-    assert offsets == [2, 3, 4, 5]  # 2 and 5 are the markers
-    assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == 0
+    assert offsets == [2, 3, 4, 5]  # Offsets 2 and 5 are transaction markers.
+    assert await worker.acknowledge((2, 5, [GAP, ACCEPT, ACCEPT, GAP])) == ErrorCode.NONE
     assert await queue.finished() == 6
 
 
 @queue_scenario()
-async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
-    """KAFKA-19227: such a fetch waited for its whole time."""
+async def test_acknowledgements_in_a_fetch_free_the_window_for_that_fetch(queue, world):
+    """In KAFKA-19227, such a fetch waited for its full timeout."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(60, 60, 60)
     worker = await queue.worker()
@@ -118,29 +118,29 @@ async def test_acknowledgements_in_a_fetch_open_the_window_for_it(queue, world):
 
 
 @queue_scenario()
-async def test_what_a_former_leader_has_left_out_is_delivered(queue, world):
-    """KAFKA-18494: records that were only held lie as gaps between those that are stored."""
+async def test_gaps_in_the_stored_state_are_delivered(queue, world):
+    """Records that were acquired but never stored leave gaps in the state (KAFKA-18494)."""
     await queue.create()
     await queue.put(10, 10)
-    assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == 0
+    assert await queue.store(2, (5, 7, 2, 1), (12, 13, 0, 2), (14, 15, 4, 1)) == ErrorCode.NONE
     worker = await queue.worker()
     assert await worker.take() == [(2, 4, 1), (8, 11, 1), (12, 13, 3), (16, 19, 1)]
 
 
 @queue_scenario()
-async def test_a_stored_window_of_finished_records_holds_nothing_up(queue, world):
-    """KAFKA-17210: it filled the window for ever. And a fetch of no partition got no answer."""
+async def test_stored_window_of_finished_records_does_not_block_delivery(queue, world):
+    """In KAFKA-17210, finished records blocked the window, and an empty fetch got no response."""
     await queue.create(partition_max_record_locks=100)
     await queue.put(150, 5)
-    assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == 0
+    assert await queue.store(0, (0, 99, 2, 1), (100, 149, 4, 1)) == ErrorCode.NONE
     worker = await queue.worker()
-    assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], 0)
+    assert (await worker.fetch(topics=[]), worker.response.error_code) == ([], ErrorCode.NONE)
     assert await worker.take() == [(150, 154, 1)]
 
 
 @queue_scenario()
-async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(queue, world):
-    """KAFKA-19476."""
+async def test_expired_lock_below_the_log_start_is_not_redelivered(queue, world):
+    """This is a regression test for KAFKA-19476."""
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(5, 5)
     worker = await queue.worker()
@@ -148,12 +148,15 @@ async def test_a_lock_that_ends_below_the_start_of_the_log_brings_nothing_back(q
     await world.admin.delete_records({world.first: 5})
     await asyncio.sleep(1.5)
     assert await worker.take() == [(5, 9, 1)]
-    assert (await worker.acknowledge((5, 9, ACCEPT)), await queue.finished()) == (0, 10)
+    assert (await worker.acknowledge((5, 9, ACCEPT)), await queue.finished()) == (
+        ErrorCode.NONE,
+        10,
+    )
 
 
 @queue_scenario()
-async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
-    """KAFKA-19476, too: the record came once more."""
+async def test_lock_expiry_in_the_last_attempt_archives_the_record(queue, world):
+    """In KAFKA-19476, the record was delivered once more."""
     await queue.create(record_lock_duration_ms=1000, delivery_count_limit=2)
     await queue.put(1)
     worker = await queue.worker()
@@ -163,8 +166,8 @@ async def test_a_lock_that_ends_in_the_last_attempt_archives(queue, world):
 
 
 @queue_scenario()
-async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world):
-    """KAFKA-19018."""
+async def test_record_limit_spans_all_partitions_and_they_take_turns(queue, world):
+    """This is a regression test for KAFKA-19018."""
     await queue.create(NewTopic(world.name, 2))
     worker = await queue.worker()
     await worker.fetch(partitions=(0, 1), max_wait_ms=1500)
@@ -180,7 +183,7 @@ async def test_the_limit_holds_for_all_partitions_which_take_turns(queue, world)
 
 
 @queue_scenario()
-async def test_a_fetch_below_its_min_bytes_acquires_when_its_time_is_up(queue, world):
+async def test_fetch_below_min_bytes_acquires_records_at_its_timeout(queue, world):
     await queue.create()
     worker, loop = await queue.worker(), asyncio.get_running_loop()
     await worker.fetch(max_wait_ms=1000)
@@ -191,7 +194,7 @@ async def test_a_fetch_below_its_min_bytes_acquires_when_its_time_is_up(queue, w
 
 
 @queue_scenario()
-async def test_the_coordinator_fences_and_merges(queue, world):
+async def test_share_coordinator_fences_old_epochs_and_merges_batches(queue, world):
     async def stored(leader_epoch=3):
         data = read.PartitionData(leader_epoch=leader_epoch)
         found = await queue.ask_coordinator(ApiKey.READ_SHARE_GROUP_STATE, data)

@@ -1,5 +1,6 @@
-"""Share partitions while workers, brokers and offsets go and come; and where Apache Kafka 4.3 has
-faults that are not copied. In virtual time.
+"""Tests share partitions in virtual time while workers and brokers fail and offsets change.
+
+Some tests cover bugs of Apache Kafka 4.3 that minikafka does not reproduce.
 """
 
 import asyncio
@@ -44,7 +45,7 @@ async def restart(node):
 
 
 @queue_scenario(simulated="1")
-async def test_where_a_queue_begins_is_stored_with_the_first_fetch(queue, world):
+async def test_start_offset_is_stored_by_the_first_fetch(queue, world):
     await queue.create(start_offset=-1)
     await queue.put(3)
     assert await (await queue.worker()).fetch() == []
@@ -54,18 +55,18 @@ async def test_where_a_queue_begins_is_stored_with_the_first_fetch(queue, world)
 
 
 @queue_scenario(simulated="1")
-async def test_a_duration_in_which_nothing_was_written_begins_at_the_end(queue, world):
+async def test_reset_by_duration_without_matching_records_starts_at_the_end(queue, world):
     await queue.create(start_offset=-1, auto_offset_reset="by_duration:PT1M0.5S")
     await queue.put(3)
     await asyncio.sleep(61)
     worker = await queue.worker()
-    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], 0)
+    assert (await worker.fetch(), worker.partitions[0].error_code) == ([], ErrorCode.NONE)
     await queue.put(1)
     assert await worker.take() == [(3, 3, 1)]
 
 
 @queue_scenario(simulated="1")
-async def test_altered_offsets_act_although_a_former_worker_is_connected(queue, world):
+async def test_altered_offsets_take_effect_while_an_old_worker_is_connected(queue, world):
     await queue.create()
     await queue.put(5)
     former = await queue.worker()
@@ -79,7 +80,7 @@ async def test_altered_offsets_act_although_a_former_worker_is_connected(queue, 
 
 
 @queue_scenario(simulated="1")
-async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, world):
+async def test_expiry_of_an_old_lock_does_not_change_a_reinitialized_state(queue, world):
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(5)
     former = await queue.worker()
@@ -91,15 +92,15 @@ async def test_the_end_of_an_old_lock_writes_nothing_into_a_new_state(queue, wor
 
 
 @queue_scenario(simulated="1")
-async def test_a_write_that_was_overtaken_does_not_move_the_start_back(queue, world):
+async def test_stale_write_does_not_move_the_start_offset_back(queue, world):
     await queue.create()
-    assert await queue.store(12, delivery_complete_count=0) == 0
-    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == 0
+    assert await queue.store(12, delivery_complete_count=0) == ErrorCode.NONE
+    assert await queue.store(5, (7, 8, 2, 1), delivery_complete_count=2) == ErrorCode.NONE
     assert await queue.finished() == 12
 
 
 @queue_scenario(simulated="1")
-async def test_a_release_wakes_a_worker_that_waits_and_none_that_has_hung_up(queue, world):
+async def test_release_wakes_a_waiting_worker_but_not_a_disconnected_one(queue, world):
     await queue.create()
     await queue.put(1)
     holder, gone, waiting = [await queue.worker() for _ in range(3)]
@@ -134,7 +135,7 @@ async def test_workers_that_wait_take_turns(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_deleted_records_neither_come_nor_count(queue, world):
+async def test_deleted_records_are_not_delivered_and_count_as_finished(queue, world):
     await queue.create()
     await queue.put(10)
     await world.admin.delete_records({world.first: 4})
@@ -143,17 +144,21 @@ async def test_deleted_records_neither_come_nor_count(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, world):
+async def test_unknown_partitions_fail_individually_and_too_many_end_the_session(queue, world):
     await queue.create()
     await queue.put(1)
     await world.admin.create_partitions(world.name, 2)
     worker = await queue.worker()
-    await worker.fetch(partitions=(1,))  # without a state
+    await worker.fetch(partitions=(1,))  # This partition has no share state.
     assert worker.partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     unknown = FetchTopic(topic_id=UUID(int=7), partitions=[FetchPartition()])
     await worker.fetch(topics=[unknown])
     assert await worker.fetch(batch_size=0) == [(0, 0, 1)]
-    assert sorted(each.error_code for each in worker.partitions) == [0, 3, 100]
+    assert sorted(each.error_code for each in worker.partitions) == [
+        ErrorCode.NONE,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.UNKNOWN_TOPIC_ID,
+    ]
     await worker.fetch(share_acquire_mode=2)
     assert worker.response.error_code == ErrorCode.INVALID_REQUEST
     await worker.fetch(partitions=range(2, 1002))
@@ -161,7 +166,7 @@ async def test_what_is_unknown_fails_alone_and_few_such_are_remembered(queue, wo
 
 
 @queue_scenario(simulated="1")
-async def test_a_fetch_goes_on_behind_a_long_aborted_transaction(queue, world):
+async def test_fetch_skips_a_long_aborted_transaction(queue, world):
     await queue.create(isolation_level="read_committed")
     async with Producer(world.bootstrap, transactional_id=world.name) as producer:
         await producer.begin_transaction()
@@ -175,7 +180,7 @@ async def test_a_fetch_goes_on_behind_a_long_aborted_transaction(queue, world):
 
 
 @queue_scenario(simulated="1")
-async def test_nothing_is_kept_for_workers_that_have_gone_or_topics_that_are_deleted(queue, world):
+async def test_state_of_disconnected_workers_and_deleted_topics_is_freed(queue, world):
     await queue.create()
     await queue.put(1)
     worker, services = await queue.worker(), services_of(world.nodes[0])
@@ -195,7 +200,7 @@ async def test_nothing_is_kept_for_workers_that_have_gone_or_topics_that_are_del
 
 
 @queue_scenario(simulated="1")
-async def test_locks_end_when_the_age_clock_jumps(queue, world):
+async def test_locks_expire_when_the_age_clock_jumps(queue, world):
     await queue.create()
     await queue.put(1)
     worker, node = await queue.worker(), world.nodes[0]
@@ -216,15 +221,15 @@ async def test_a_worker_over_its_quota_waits_and_loses_no_delivery(queue, world)
     await queue.put(*[500] * 8)  # 5 kB each
     await world.admin.alter_client_quotas({"client-id": "worker"}, {"consumer_byte_rate": 2000})
     await asyncio.sleep(1)
-    worker, began, said = await queue.worker(), now(), []
+    worker, began, acks = await queue.worker(), now(), []
     for first in range(0, 4000, 500):
-        assert await worker.fetch(*said) == [(first, first + 499, 1)]
-        said = [(first, first + 499, ACCEPT)]
+        assert await worker.fetch(*acks) == [(first, first + 499, 1)]
+        acks = [(first, first + 499, ACCEPT)]
     assert now() - began > 8
 
 
 @queue_scenario(simulated="1")
-async def test_without_the_feature_nothing_is_served(queue, world):
+async def test_share_fetch_is_rejected_when_the_feature_is_disabled(queue, world):
     await queue.create()
     await world.admin.update_features({"share.version": 0}, downgrade=True)
     await asyncio.sleep(1)
@@ -240,21 +245,24 @@ async def test_without_the_feature_nothing_is_served(queue, world):
         "share.coordinator.state.topic.prune.interval.ms": "1000",
     },
 )
-async def test_a_pruned_log_has_the_whole_state(queue, world):
+async def test_state_is_complete_after_the_log_is_pruned(queue, world):
     await queue.create()
     await queue.put(20)
     worker = await queue.worker()
     await worker.take()
     for offset in range(1, 20, 2):
-        assert await worker.acknowledge((offset, offset, ACCEPT)) == 0
+        assert await worker.acknowledge((offset, offset, ACCEPT)) == ErrorCode.NONE
     await asyncio.sleep(2)
     assert (await world.admin.list_offsets({STATE: -2}))[STATE].offset == 8
     await restart(world.nodes[0])
     assert await (await queue.worker()).take() == [(n, n, 1) for n in range(0, 20, 2)]
 
 
-async def apart(queue, world):
-    """A queue of ten records, and the nodes: its leader, the coordinator, the third."""
+async def create_queue_away_from_coordinator(queue, world):
+    """Create a queue of ten records with no replica on its share coordinator's node.
+
+    Return the partition's leader, the coordinator and the third node.
+    """
     coordinator = (await queue.coordinator()).node_id
     others = [each for each in (1, 2, 3) if each != coordinator]
     await queue.create(NewTopic(world.name, assignments={0: others}))
@@ -265,11 +273,13 @@ async def apart(queue, world):
 
 
 @queue_scenario(simulated="3", settings=REPLICATED)
-async def test_a_new_leader_goes_on_and_the_old_one_names_it(queue, world):
-    await apart(queue, world)
+async def test_old_leader_redirects_to_the_new_leader_which_resumes_delivery(queue, world):
+    await create_queue_away_from_coordinator(queue, world)
     worker = await queue.worker()
     await worker.take()
-    assert await worker.acknowledge((0, 1, ACCEPT), (2, 2, RELEASE), (5, 6, ACCEPT)) == 0
+    assert (
+        await worker.acknowledge((0, 1, ACCEPT), (2, 2, RELEASE), (5, 6, ACCEPT)) == ErrorCode.NONE
+    )
     assert await worker.take() == [(2, 2, 2)]
     waiting = asyncio.create_task(worker.fetch(max_wait_ms=50_000))
     (partition,) = (await world.admin.describe_topic(world.name)).partitions.values()
@@ -287,18 +297,18 @@ async def test_a_new_leader_goes_on_and_the_old_one_names_it(queue, world):
 
 @queue_scenario(simulated="3", settings=REPLICATED)
 async def test_an_acknowledgement_waits_for_the_next_coordinator(queue, world):
-    _, coordinator, _ = await apart(queue, world)
+    _, coordinator, _ = await create_queue_away_from_coordinator(queue, world)
     worker = await queue.worker()
     await worker.take()
     coordinator.crash(power=False)
-    assert await worker.acknowledge((0, 4, ACCEPT)) == 0
+    assert await worker.acknowledge((0, 4, ACCEPT)) == ErrorCode.NONE
     assert await queue.finished() == 5
-    assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+    assert await worker.acknowledge((5, 9, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario(simulated="3")
-async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, world):
-    _, coordinator, _ = await apart(queue, world)
+async def test_no_new_records_are_delivered_while_the_coordinator_is_down(queue, world):
+    _, coordinator, _ = await create_queue_away_from_coordinator(queue, world)
     worker, other = await queue.worker(), await queue.worker()
     await queue.configure(record_lock_duration_ms=60_000)
     await worker.take()
@@ -309,11 +319,11 @@ async def test_without_a_coordinator_nothing_goes_out_and_locks_stay(queue, worl
     coordinator.start()
     assert await other.take() == [(10, 10, 1)]
     await eventually(queue.finished, lambda count: count == 5)
-    assert await worker.acknowledge((5, 9, ACCEPT)) == 0
+    assert await worker.acknowledge((5, 9, ACCEPT)) == ErrorCode.NONE
 
 
 @queue_scenario(simulated="1")
-async def test_no_number_in_a_request_is_trusted(queue, world):
+async def test_extreme_numbers_in_requests_are_handled(queue, world):
     await queue.create(record_lock_duration_ms=1000)
     await queue.put(*[7] * 30)
     random, worker = Random(1), await queue.worker()
@@ -321,17 +331,22 @@ async def test_no_number_in_a_request_is_trusted(queue, world):
     await worker.take(max_records=1)
     for _ in range(300):
         offsets = sorted(random.choices((-(2**63), -1, 2**63 - 1, *range(0, 210, 7)), k=2))
-        said = [(*offsets, random.choices((-128, 0, 1, 2, 3, 4), k=random.choice((0, 1, 1, 8))))]
+        acks = [(*offsets, random.choices((-128, 0, 1, 2, 3, 4), k=random.choice((0, 1, 1, 8))))]
         fields = ("max_records", "batch_size", "min_bytes", "max_bytes")
         await worker.fetch(
-            *said[: random.randrange(2)],
+            *acks[: random.randrange(2)],
             max_wait_ms=random.choice(numbers[:-1]),
             share_acquire_mode=random.randrange(2),
             **{name: random.choice(numbers) for name in fields},
         )
-        assert worker.response.error_code == 0
+        assert worker.response.error_code == ErrorCode.NONE
         for each in worker.partitions:
-            assert (each.error_code, each.acknowledge_error_code in (0, 42, 121)) == (0, True)
+            assert each.error_code == ErrorCode.NONE
+            assert each.acknowledge_error_code in (
+                ErrorCode.NONE,
+                ErrorCode.INVALID_REQUEST,
+                ErrorCode.INVALID_RECORD_STATE,
+            )
             assert all(0 <= r.first_offset <= r.last_offset < 210 for r in each.acquired_records)
 
 

@@ -1,9 +1,9 @@
-"""A broker with several log directories under a controller of the other kind."""
+"""Tests a broker with several log directories whose controller runs the other software."""
 
 from pathlib import Path
 
 import pytest
-from harness.broker import Software, target
+from harness.broker import Software, listener_settings, target
 from harness.cluster import RunningCluster
 
 PARTITIONS = 6
@@ -14,10 +14,8 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kinds", KINDS.values(), ids=KINDS)
-def test_others_lead_what_was_in_a_directory_that_fails(
-    kinds: list[Software], tmp_path: Path
-) -> None:
-    """Apache Kafka's controller leaves it to the broker where a new replica goes, and is told."""
+def test_partitions_of_a_failed_directory_fail_over(kinds: list[Software], tmp_path: Path) -> None:
+    """Apache Kafka's controller lets the broker choose a new replica's directory and report it."""
     cluster = RunningCluster(tmp_path, software=kinds, first_id=1)
     deciding, broker = cluster.nodes
     settings = cluster.node_settings | {
@@ -29,8 +27,7 @@ def test_others_lead_what_was_in_a_directory_that_fails(
     broker.configure(
         settings
         | {
-            "process.roles": "broker",
-            "listeners": f"PLAINTEXT://{broker.bootstrap}",
+            **listener_settings(broker, roles="broker"),
             "log.dirs": ",".join(map(str, directories)),
             "metadata.log.dir": str(broker.directory / "metadata"),
         }
@@ -40,7 +37,7 @@ def test_others_lead_what_was_in_a_directory_that_fails(
         lost, kept = cluster.until("all logs", lambda: logs_by_directory(directories))
         assert lost
         assert kept
-        cluster.until("a moment to strike", lambda: in_the_way_of_checkpoints(directories[0]))
+        cluster.until("the directory to be blocked", lambda: block_checkpoints(directories[0]))
 
         def led_by_the_other() -> set[int]:
             (topic,) = cluster.metadata("spread", among=[deciding]).topics
@@ -49,8 +46,8 @@ def test_others_lead_what_was_in_a_directory_that_fails(
         cluster.until("the failover", lambda: led_by_the_other() == lost)
 
 
-def in_the_way_of_checkpoints(directory: Path) -> bool:
-    """Put a directory where the next checkpoint is to be written; not while one is being."""
+def block_checkpoints(directory: Path) -> bool:
+    """Block the next checkpoint with a directory. Return False while one is being written."""
     try:
         (directory / "replication-offset-checkpoint.tmp").mkdir()
     except FileExistsError:
@@ -59,7 +56,7 @@ def in_the_way_of_checkpoints(directory: Path) -> bool:
 
 
 def logs_by_directory(directories: list[Path]) -> list[set[int]] | None:
-    """Which partitions lie in each, once all do."""
+    """Return the partitions in each directory, or None until all partitions exist."""
     found = [
         {int(path.name.rsplit("-", 1)[1]) for path in directory.glob("spread-*")}
         for directory in directories

@@ -1,10 +1,9 @@
-"""Apache Kafka and minikafka in one quorum, one set of replicas, one set of coordinators.
+"""Apache Kafka and minikafka share one quorum, replicate each other and hand over coordinators.
 
-`MINIKAFKA_INTEROP_TARGET=kafka` puts Apache Kafka in minikafka's place: what fails then is wrong
-with the test.
+MINIKAFKA_INTEROP_TARGET=kafka replaces minikafka with Apache Kafka. A test that fails then is
+wrong.
 """
 
-import time
 from collections.abc import Callable, Iterator
 from itertools import count
 from pathlib import Path
@@ -13,16 +12,18 @@ import confluent_kafka
 import pytest
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_preferred_leaders
 from harness.cluster_node import Node
 from long_runs.cluster_kills.loaded_cluster import Load, loaded
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC
 
+from minikafka.protocol.errors import ErrorCode
+
 OURS = target()
 APACHE = Software.APACHE
-PATIENCE_S = 120.0
-# What librdkafka takes for final in an answer of a coordinator, and what passes when that is there
-# and has read its log: Apache Kafka's does both in threads of its own, and answers so for a tenth
-# of a second after others have begun to name it.
+TIMEOUT_S = 120.0
+# librdkafka treats these errors as final, although they are transient. Apache Kafka returns them
+# for about 100 ms after other brokers start to name it as the coordinator.
 _MOVING = {
     confluent_kafka.KafkaError.NOT_COORDINATOR,
     confluent_kafka.KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
@@ -44,7 +45,7 @@ def cluster(
     request: pytest.FixtureRequest, dynamic: bool, tmp_path: Path
 ) -> Iterator[RunningCluster]:
     kinds = KINDS[request.param]
-    # Enough that every node coordinates some groups.
+    # With this many partitions, every node coordinates some groups.
     settings = {"offsets.topic.num.partitions": "9"}
     with RunningCluster(
         tmp_path, settings=settings, software=kinds, first_id=1, dynamic=dynamic
@@ -53,37 +54,38 @@ def cluster(
 
 
 def test_every_node_dies_in_turn(cluster: RunningCluster) -> None:
-    """kill -9 and restart of each node under load, whatever it led."""
+    """Kill and restart each node under load, whatever it leads."""
     with loaded(cluster) as load:
         for node in cluster.nodes:
             node.kill()
-            load.goes_on()
+            load.wait_for_progress()
             node.spawn()
-            returned(cluster, load)
-        load.judge()
+            wait_for_recovery(cluster, load)
+        load.verify()
 
 
 def test_nodes_of_either_kind_lead_the_quorum(cluster: RunningCluster) -> None:
-    """Each of them comes to lead it when its leader is killed, and creates a topic."""
+    """Each node in turn becomes the quorum leader and creates a topic."""
     with loaded(cluster) as load:
         for node in cluster.nodes:
             leader = cluster.controller()
             if leader is not node:
-                kill_followed_by(cluster, leader, node)
-                load.goes_on()
+                kill_leader_in_favour_of(cluster, leader, node)
+                load.wait_for_progress()
                 assert cluster.controller() is node
                 leader.spawn()
-                returned(cluster, load)
+                wait_for_recovery(cluster, load)
             cluster.create_topic(f"created-by-{node.node_id}", 2)
-        load.judge()
+        load.verify()
 
 
-def kill_followed_by(cluster: RunningCluster, leader: Node, node: Node) -> None:
-    """Kill the leader of the quorum while nobody but `node` has all that was decided."""
+def kill_leader_in_favour_of(cluster: RunningCluster, leader: Node, node: Node) -> None:
+    """Kill the quorum leader at a moment when only `node` has the whole metadata log."""
     (behind,) = (other for other in cluster.nodes if other not in (leader, node))
     behind.pause()
     try:
-        # The first decision answers the fetch that waits for one, the second it does not ask for.
+        # The first record still reaches the paused node through its waiting fetch, but the second
+        # does not.
         for name in "first", "second":
             topic = f"{name}-before-{node.node_id}"
             cluster.create_topic(topic, assignment=[[leader.node_id, node.node_id]])
@@ -93,80 +95,81 @@ def kill_followed_by(cluster: RunningCluster, leader: Node, node: Node) -> None:
 
 
 def test_nodes_of_either_kind_lead_partitions(cluster: RunningCluster) -> None:
-    """Every node leads the partition it is preferred for, while two of the others follow."""
+    """Every node leads its preferred partition while the other two follow."""
     with loaded(cluster) as load:
         cluster.elect_preferred(TOPIC, PARTITIONS)
+        wait_for_preferred_leaders(cluster, TOPIC)
         leaders = [cluster.leader(TOPIC, index).node_id for index in range(PARTITIONS)]
         assert leaders == cluster.node_ids
-        load.goes_on()
+        load.wait_for_progress()
         cluster.wait_in_sync(TOPIC)
-        load.judge()
+        load.verify()
 
 
 def test_nodes_of_either_kind_coordinate_groups(cluster: RunningCluster) -> None:
-    """What a group committed to one kind is known to the coordinator that comes after it."""
+    """Offsets that were committed to one software are found by the next coordinator."""
     with loaded(cluster) as load:
-        load.goes_on()
+        load.wait_for_progress()
         for node in cluster.nodes:
             group = coordinated_by(cluster, node)
             commit(cluster, group, 42)
             assert committed(cluster, group) == 42
             node.kill()
-            load.goes_on()
+            load.wait_for_progress()
             after = cluster.until(
                 "another coordinator", lambda g=group, n=node: other(cluster, g, n)
             )
-            # Apache Kafka's coordinator answers from what its high watermark has passed, and a new
-            # leader learns of that when its followers have fetched: at first it knows nothing.
+            # Apache Kafka's coordinator responds from the state at its high watermark. A new leader
+            # learns that only after its followers have fetched, so at first it knows no offsets.
             cluster.until(
-                f"what node {node.node_id} was told, at node {after.node_id}",
+                f"node {after.node_id} to load the commit of node {node.node_id}",
                 lambda g=group: committed(cluster, g) == 42,
             )
             commit(cluster, group, 43)
             node.spawn()
-            returned(cluster, load)
+            wait_for_recovery(cluster, load)
             assert committed(cluster, group) == 43
-        load.judge()
+        load.verify()
 
 
 @pytest.mark.parametrize("static", [True, False], ids=["static", "dynamic"])
-def test_a_cluster_is_moved_in_place_and_back(static: bool, tmp_path: Path) -> None:
-    """Node by node on the same directories, under load, from Apache Kafka to minikafka and back."""
+def test_cluster_is_migrated_in_place_and_back(static: bool, tmp_path: Path) -> None:
+    """Migrate node by node from Apache Kafka to minikafka and back, under load and in place."""
     with (
         RunningCluster(tmp_path, software=APACHE, first_id=1, dynamic=not static) as cluster,
         loaded(cluster) as load,
     ):
         for software in (OURS, APACHE):
             for node in cluster.nodes:
-                node.stop(PATIENCE_S)
-                load.goes_on()
+                node.stop(TIMEOUT_S)
+                load.wait_for_progress()
                 node.software = software
                 node.spawn()
-                returned(cluster, load)
-        load.judge()
+                wait_for_recovery(cluster, load)
+        load.verify()
 
 
-def returned(cluster: RunningCluster, load: Load) -> None:
-    cluster.wait_unfenced(PATIENCE_S)
+def wait_for_recovery(cluster: RunningCluster, load: Load) -> None:
+    cluster.wait_unfenced(TIMEOUT_S)
     topics = (TOPIC, "__consumer_offsets") if has_offsets(cluster) else (TOPIC,)
-    cluster.wait_in_sync(*topics, timeout_s=PATIENCE_S)
-    load.goes_on()
+    cluster.wait_in_sync(*topics, timeout_s=TIMEOUT_S)
+    load.wait_for_progress()
 
 
 def has_offsets(cluster: RunningCluster) -> bool:
     (topic,) = cluster.metadata("__consumer_offsets").topics
-    return bool(topic.error_code == 0)
+    return bool(topic.error_code == ErrorCode.NONE)
 
 
 def coordinated_by(cluster: RunningCluster, node: Node) -> str:
-    """A group, not used yet, that this node coordinates."""
-    deadline = time.monotonic() + PATIENCE_S
-    for number in count():
-        assert time.monotonic() < deadline, f"{node.node_id} coordinates nothing"
-        group = f"group-{node.node_id}-{number}"
-        if cluster.coordinator(group) is node:
-            return group
-    raise AssertionError("there is always a next number")
+    """Return an unused group id that this node coordinates."""
+    names = (f"group-{node.node_id}-{number}" for number in count())
+
+    def next_name_if_coordinated() -> str | None:
+        group = next(names)
+        return group if cluster.coordinator(group) is node else None
+
+    return cluster.until(f"a group of node {node.node_id}", next_name_if_coordinated)
 
 
 def other(cluster: RunningCluster, group: str, node: Node) -> Node | None:
@@ -177,10 +180,12 @@ def other(cluster: RunningCluster, group: str, node: Node) -> Node | None:
 def commit(cluster: RunningCluster, group: str, offset: int) -> None:
     consumer = consumer_of(cluster, group)
     try:
-        place = confluent_kafka.TopicPartition(TOPIC, 0, offset)
+        topic_partition = confluent_kafka.TopicPartition(TOPIC, 0, offset)
 
         def done() -> bool:
-            answered = unless_moving(lambda: consumer.commit(offsets=[place], asynchronous=False))
+            answered = unless_moving(
+                lambda: consumer.commit(offsets=[topic_partition], asynchronous=False)
+            )
             return bool(answered and answered[0].error is None)
 
         cluster.until("a commit", done)
@@ -191,10 +196,10 @@ def commit(cluster: RunningCluster, group: str, offset: int) -> None:
 def committed(cluster: RunningCluster, group: str) -> int:
     consumer = consumer_of(cluster, group)
     try:
-        place = confluent_kafka.TopicPartition(TOPIC, 0)
+        topic_partition = confluent_kafka.TopicPartition(TOPIC, 0)
         (answered,) = cluster.until(
             f"a coordinator of {group} that answers",
-            lambda: unless_moving(lambda: consumer.committed([place], PATIENCE_S)),
+            lambda: unless_moving(lambda: consumer.committed([topic_partition], TIMEOUT_S)),
         )
         assert answered.error is None, answered.error
         return int(answered.offset)
@@ -205,7 +210,7 @@ def committed(cluster: RunningCluster, group: str) -> int:
 def unless_moving(
     question: Callable[[], list[confluent_kafka.TopicPartition] | None],
 ) -> list[confluent_kafka.TopicPartition] | None:
-    """The answer of a coordinator; None while it has just come or is about to go."""
+    """Return the result of a call to a coordinator, or None while the coordinator is moving."""
     try:
         return question()
     except confluent_kafka.KafkaException as error:

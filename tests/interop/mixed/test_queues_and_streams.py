@@ -1,7 +1,7 @@
-"""Share groups and streams groups whose leader and coordinators are each of either kind.
+"""Tests share and streams groups whose leaders and coordinators run either software.
 
-Every topic has one partition on all nodes, so a role is moved by electing another leader. The node
-that takes it over knows only what the other kind has written.
+Each topic has a replica on every node, so electing another leader moves a role. The node that takes
+over knows only what the other software has written.
 """
 
 import asyncio
@@ -22,6 +22,7 @@ from harness.share_worker import ACCEPT, REJECT, RELEASE, Queue, Worker
 from harness.waiting import eventually
 from harness.word_count import WordCount
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -37,7 +38,7 @@ OTHER = {"kafka": "ours", "ours": "kafka"}
 SETTINGS = {
     **queue_workers.QUICK_GROUPS,
     **word_count.QUICK_GROUPS,
-    # A state is read from a snapshot and from updates behind it.
+    # With this setting, loading a state reads both a snapshot and later updates.
     "share.coordinator.snapshot.update.records.per.snapshot": "3",
 }
 
@@ -55,16 +56,18 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def name() -> str:
-    """Of a topic and its group."""
+    """A unique name for a topic and its group."""
     return uuid4().hex
 
 
 def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
-    """Returns when all nodes know that `node` leads the topic."""
+    """Make `node` the leader of the topic, and wait until all nodes know that."""
     replicas = [each.node_id for each in (node, *cluster.others(node))]
     moved = ReassignableTopic(name=topic, partitions=[ReassignablePartition(replicas=replicas)])
     request = AlterPartitionReassignmentsRequest(timeout_ms=10_000, topics=[moved])
-    cluster.until("a new order of replicas", lambda: cluster.ask(request, 0).error_code == 0)
+    cluster.until(
+        "a new order of replicas", lambda: cluster.ask(request, 0).error_code == ErrorCode.NONE
+    )
 
     def leads() -> bool:
         cluster.elect_preferred(topic, 1)
@@ -74,12 +77,12 @@ def hand_over(cluster: RunningCluster, topic: str, node: Node) -> None:
     cluster.until(f"node {node.node_id} to lead {topic}", leads)
 
 
-def place(cluster: RunningCluster, kinds: dict[str, str]) -> None:
-    """Have a node of the given kind lead each topic."""
+def move_leaders(cluster: RunningCluster, kinds: dict[str, str]) -> None:
+    """Move each topic's leadership to a node that runs the given software."""
     for topic, kind in kinds.items():
         hand_over(cluster, topic, cluster[NODES[kind]])
-    # A new coordinator of Apache Kafka may show an older state, or not answer, until its next
-    # write. This makes both coordinators write.
+    # A new Apache Kafka coordinator may show old state, or not respond, until its next write. This
+    # request makes both coordinators write.
     offsets = {TopicPartition(ASIDE, 0): 0}
     ask_admin(cluster.bootstrap, lambda admin: admin.alter_share_group_offsets(ASIDE, offsets))
 
@@ -93,16 +96,16 @@ def work(cluster: RunningCluster, worker: QueueWorker, name: str, numbers: range
 
 
 @pytest.mark.parametrize(("leader", "groups", "states"), list(product(NODES, repeat=3)))
-def test_a_queue_is_worked_off_and_deleted(
+def test_share_group_is_consumed_and_deleted(
     cluster: RunningCluster, name: str, leader: str, groups: str, states: str
 ) -> None:
     cluster.create_topic(name)
-    place(cluster, {name: leader, GROUPS: groups, STATES: states})
+    move_leaders(cluster, {name: leader, GROUPS: groups, STATES: states})
     queue_workers.begin_at_earliest(cluster.bootstrap, name)
     with QueueWorker("confluent-kafka", cluster.bootstrap, name, name) as worker:
         jobs = work(cluster, worker, name, range(30))
         worker.finish()
-    queue_workers.assert_undisturbed([worker], jobs)
+    queue_workers.assert_exact_deliveries([worker], jobs)
     assert queue_workers.backlog(cluster.bootstrap, name) == 0
     ask_admin(cluster.bootstrap, lambda admin: admin.delete_share_group_offsets(name, [name]))
     assert queue_workers.backlog(cluster.bootstrap, name) is None
@@ -110,7 +113,7 @@ def test_a_queue_is_worked_off_and_deleted(
 
 
 async def take(worker: Worker, count: int) -> dict[int, int]:
-    """The delivery counts of so many offsets, which must be all that are available."""
+    """Acquire all available records, at least `count`, and return each offset's delivery count."""
     counts: dict[int, int] = {}
 
     async def fetch() -> int:
@@ -124,14 +127,14 @@ async def take(worker: Worker, count: int) -> dict[int, int]:
 
 
 @pytest.mark.parametrize(("leader", "states"), list(product(NODES, repeat=2)))
-def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
+def test_other_software_resumes_with_the_same_ranges_and_delivery_counts(
     cluster: RunningCluster, name: str, leader: str, states: str
 ) -> None:
     async def run() -> None:
         async with Queue(cluster.bootstrap, name) as queue:
             await queue.create(NewTopic(name, 1, 3), delivery_count_limit=10)
             cluster.wait_in_sync(name)
-            await asyncio.to_thread(place, cluster, {name: leader, STATES: states})
+            await asyncio.to_thread(move_leaders, cluster, {name: leader, STATES: states})
             await queue.put(10, 10)
             worker = await queue.worker()
             assert await take(worker, 20) == dict.fromkeys(range(20), 1)
@@ -140,17 +143,19 @@ def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
             assert await take(worker, 4) == {2: 2, 3: 2, 12: 2, 13: 2}
             assert not await worker.acknowledge((2, 3, RELEASE), (12, 12, ACCEPT))
             assert not await worker.acknowledge((13, 13, RELEASE), (14, 17, ACCEPT))
-            # None stays held: whether its lock ended before the move would decide its count.
+            # No record stays acquired, or its count would depend on when its lock expires.
             assert not await worker.acknowledge((18, 19, RELEASE))
 
-            await asyncio.to_thread(place, cluster, {STATES: OTHER[states], name: OTHER[leader]})
+            await asyncio.to_thread(
+                move_leaders, cluster, {STATES: OTHER[states], name: OTHER[leader]}
+            )
             assert await queue.finished() == 15
             worker = await queue.worker()
             assert await take(worker, 5) == {2: 3, 3: 3, 13: 3, 18: 2, 19: 2}
             for said in ((2, 2, ACCEPT), (3, 3, RELEASE), (13, 13, REJECT), (18, 19, RELEASE)):
                 assert not await worker.acknowledge(said)
 
-            await asyncio.to_thread(place, cluster, {STATES: states, name: leader})
+            await asyncio.to_thread(move_leaders, cluster, {STATES: states, name: leader})
             assert await queue.finished() == 17
             assert await take(await queue.worker(), 3) == {3: 4, 18: 3, 19: 3}
 
@@ -158,8 +163,9 @@ def test_the_other_kind_goes_on_with_ranges_and_delivery_counts(
 
 
 def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -> None:
-    """Move the coordinator of a stable group. Each kind has its own hash of topics, so it begins
-    a new epoch, which all members must reach with what they had.
+    """Move the coordinator of a stable group, and check that the members keep their assignments.
+
+    The two implementations hash topic metadata differently, so the move starts a new group epoch.
     """
 
     def in_epoch(epoch: int) -> object:
@@ -172,48 +178,48 @@ def take_over(cluster: RunningCluster, kind: str, describe: Callable[[], Any]) -
         return group._replace(group_epoch=0, assignment_epoch=0, members=members)
 
     before = cluster.until("one epoch", lambda: in_epoch(describe().group_epoch))
-    place(cluster, {GROUPS: kind})
+    move_leaders(cluster, {GROUPS: kind})
     after = cluster.until("the next epoch", lambda: in_epoch(before.group_epoch + 1))
     assert without_epochs(after) == without_epochs(before)
 
 
 def delete_across(cluster: RunningCluster, name: str, kind: str) -> None:
-    """`kind` reads that all have left, and deletes the group; the other kind reads that."""
+    """Delete an empty group on the software `kind`, and check that the other one sees that."""
 
     def states() -> list[str]:
         listed = ask_admin(cluster.bootstrap, lambda admin: admin.list_groups())
         return [each.state for each in listed if each.group_id == name]
 
-    place(cluster, {GROUPS: kind})
+    move_leaders(cluster, {GROUPS: kind})
     cluster.until("an empty group", lambda: states() == ["Empty"])
     ask_admin(cluster.bootstrap, lambda admin: admin.delete_group(name))
-    place(cluster, {GROUPS: OTHER[kind]})
+    move_leaders(cluster, {GROUPS: OTHER[kind]})
     cluster.until("no group", lambda: states() == [])
 
 
 @pytest.mark.parametrize("first", NODES)
-def test_the_other_kind_takes_over_a_share_group(
+def test_other_software_takes_over_a_share_group(
     cluster: RunningCluster, name: str, first: str
 ) -> None:
     def describe() -> Any:
         return ask_admin(cluster.bootstrap, lambda admin: admin.describe_share_group(name))
 
     cluster.create_topic(name)
-    place(cluster, {GROUPS: first})
+    move_leaders(cluster, {GROUPS: first})
     queue_workers.begin_at_earliest(cluster.bootstrap, name)
     with QueueWorker("java", cluster.bootstrap, name, name) as worker:
         jobs = work(cluster, worker, name, range(20))
         take_over(cluster, OTHER[first], describe)
-        # It knows which partitions have a state, and has not initialized them again.
+        # The new coordinator knows which partitions have state, and has not reinitialized them.
         assert queue_workers.backlog(cluster.bootstrap, name) == 0
         jobs += work(cluster, worker, name, range(20, 40))
         worker.finish()
-    queue_workers.assert_undisturbed([worker], jobs)
+    queue_workers.assert_exact_deliveries([worker], jobs)
     delete_across(cluster, name, first)
 
 
 @pytest.mark.parametrize("first", NODES)
-def test_the_other_kind_takes_over_a_streams_group(
+def test_other_software_takes_over_a_streams_group(
     cluster: RunningCluster, name: str, first: str, tmp_path: Path
 ) -> None:
     def describe() -> Any:
@@ -222,7 +228,7 @@ def test_the_other_kind_takes_over_a_streams_group(
 
     cluster.create_topic(name, 2)
     cluster.create_topic(f"{name}-output")
-    place(cluster, {GROUPS: first})
+    move_leaders(cluster, {GROUPS: first})
     with WordCount(cluster.bootstrap, name, tmp_path) as application:
         application.count(["to be or", "not to be"], partition=0)
         application.wait_for_even_shares()

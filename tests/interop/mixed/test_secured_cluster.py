@@ -1,8 +1,6 @@
-"""Apache Kafka and minikafka in one cluster with SASL_SSL on every listener and an authorizer."""
+"""Tests a mixed cluster with SASL_SSL on every listener and with an authorizer."""
 
-import asyncio
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +9,7 @@ from harness.broker import Software, target
 from harness.certificates import Identity, client_context
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
+from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
@@ -19,6 +18,7 @@ from minikafka.channel.sasl_login import log_in
 from minikafka.channel.sasl_mechanisms import password_exchanges
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.apis import response_class
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from minikafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -36,7 +36,7 @@ from minikafka.protocol.types import Message
 from minikafka.records.builder import build_batch
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 LOGIN = "org.apache.kafka.common.security"
 SCRAM = "SCRAM-SHA-512"
 USERS = ("broker", "admin", "alice")
@@ -63,7 +63,9 @@ SETTINGS = {
 
 
 def secured_cluster(directory: Path, kinds: list[Software], root: Identity) -> RunningCluster:
-    """The first node is a broker and the controller, the second a broker."""
+    """Return a cluster whose first node is a broker and the controller, and whose second is a
+    broker.
+    """
     cluster = RunningCluster(directory, software=kinds, first_id=1)
     deciding = cluster.nodes[0]
     (directory / "root.pem").write_text(root.pem)
@@ -92,27 +94,28 @@ class User:
 
     async def ask(self, node: Node, request: Message, version: int) -> Any:
         channel: Channel = await open_channel(
-            node.host, node.port, client_id="test", timeout_s=PATIENCE_S, ssl=self._tls
+            node.host, node.port, client_id="test", timeout_s=TIMEOUT_S, ssl=self._tls
         )
         try:
-            await log_in(channel, SCRAM, self._exchange(), PATIENCE_S)
+            await log_in(channel, SCRAM, self._exchange(), TIMEOUT_S)
             kind = response_class(request.api_key)
-            return await channel.call_version(request, kind, version, PATIENCE_S)
+            return await channel.call_version(request, kind, version, TIMEOUT_S)
         finally:
             channel.close()
 
-    async def until(self, node: Node, request: Message, holds: Callable[[Any], bool]) -> None:
-        """Asks in version 12 until the node is up and has learnt what makes its answer hold."""
-        async with asyncio.timeout(PATIENCE_S):
-            while True:
-                node.assert_alive()
-                with suppress(ChannelError):
-                    if holds(await self.ask(node, request, 12)):
-                        return
-                await asyncio.sleep(0.2)
+    async def wait_for_response(
+        self, node: Node, request: Message, accept: Callable[[Any], bool]
+    ) -> None:
+        """Repeat a request in version 12 until `accept` is true for the response."""
+
+        async def send() -> Any:
+            node.assert_alive()
+            return await self.ask(node, request, 12)
+
+        await eventually(send, accept, timeout_s=TIMEOUT_S, interval_s=0.2, tolerate=ChannelError)
 
     async def create(self, node: Node, topic: str) -> int:
-        """Partition 0 is led by node 1, partition 1 by node 2, and each follows the other."""
+        """Create a topic whose partition 0 is led by node 1 and partition 1 by node 2."""
         replicas = [
             CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
             for index, brokers in enumerate(([1, 2], [2, 1]))
@@ -122,13 +125,13 @@ class User:
         )
         return (await self.ask(node, CreateTopicsRequest(topics=[wanted]), 7)).topics[0].error_code
 
-    async def until_writes_get(self, nodes: list[Node], topic: str, code: int) -> None:
-        """With acks=all and a minimum ISR of two, so the other node has fetched them."""
+    async def wait_for_produce_result(self, nodes: list[Node], topic: str, code: int) -> None:
+        """Produce to each node until it returns `code`. Success means that both have the record."""
         for index, node in enumerate(nodes):
             data = PartitionProduceData(index=index, records=build_batch([(-1, None, b"x", ())]))
             topics = [TopicProduceData(name=topic, partition_data=[data])]
             request = ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=topics)
-            await self.until(
+            await self.wait_for_response(
                 node, request, lambda r: r.responses[0].partition_responses[0].error_code == code
             )
 
@@ -160,7 +163,9 @@ def revoking(topic: str) -> DeleteAclsRequest:
 
 
 @pytest.mark.parametrize("kinds", KINDS.values(), ids=KINDS)
-async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_path: Path) -> None:
+async def test_acls_created_on_either_node_are_enforced_on_both(
+    kinds: list[Software], tmp_path: Path
+) -> None:
     root = Identity("CN=root")
     cluster = secured_cluster(tmp_path, kinds, root)
     admin, alice, nodes = User("admin", root), User("alice", root), list(cluster.nodes)
@@ -168,24 +173,30 @@ async def test_acls_made_on_either_side_hold_on_both(kinds: list[Software], tmp_
         for node in nodes:
             node.spawn()
         for node in nodes:
-            await admin.until(node, MetadataRequest(), lambda answer: len(answer.brokers) == 2)
+            await admin.wait_for_response(
+                node, MetadataRequest(), lambda answer: len(answer.brokers) == 2
+            )
         for here, there in (nodes, nodes[::-1]):
             prefix = f"of-{here.node_id}."
             topic = f"{prefix}orders"
-            assert (await alice.ask(there, granting(prefix), 3)).results[0].error_code == 31
-            assert await alice.create(there, topic) == 29
-            assert (await admin.ask(here, granting(prefix), 3)).results[0].error_code == 0
-            await alice.until(
+            assert (await alice.ask(there, granting(prefix), 3)).results[
+                0
+            ].error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+            assert await alice.create(there, topic) == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            assert (await admin.ask(here, granting(prefix), 3)).results[
+                0
+            ].error_code == ErrorCode.NONE
+            await alice.wait_for_response(
                 nodes[0],
                 MetadataRequest(
                     topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
                 ),
-                lambda answer: answer.topics[0].error_code == 3,
+                lambda answer: answer.topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
             )
-            assert await alice.create(there, topic) == 0
-            await alice.until_writes_get(nodes, topic, 0)
+            assert await alice.create(there, topic) == ErrorCode.NONE
+            await alice.wait_for_produce_result(nodes, topic, ErrorCode.NONE)
             (removed,) = (await admin.ask(there, revoking(topic), 3)).filter_results
             assert [each.resource_name for each in removed.matching_acls] == [prefix]
-            await alice.until_writes_get(nodes, topic, 29)
+            await alice.wait_for_produce_result(nodes, topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     finally:
         cluster.kill()

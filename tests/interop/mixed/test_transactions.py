@@ -1,8 +1,8 @@
-"""Transactions whose coordinator is Apache Kafka and whose leaders are ours, and the reverse.
+"""Tests transactions whose coordinator and partition leaders run different software.
 
-Each transaction writes to a partition on every node and commits an offset on a node of the other
-kind, so verification and markers pass both ways. confluent-kafka speaks version 1 of the
-transaction protocol, Java version 2.
+Each transaction writes to a partition on every node and commits an offset on a node with the other
+software, so verification requests and markers travel in both directions. confluent-kafka uses
+version 1 of the transaction protocol, and the Java client uses version 2.
 """
 
 from collections.abc import Iterator
@@ -13,6 +13,7 @@ import pytest
 from harness import contents
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
+from harness.cluster_client import wait_for_preferred_leaders
 from harness.cluster_node import Node
 from harness.peer import Topic, batch_of
 from harness.transactional_producers import TransactionalProducer
@@ -23,7 +24,7 @@ from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 INTERNAL = ("__transaction_state", "__consumer_offsets")
 KINDS = (Software.APACHE, target(), target())
 REPLICAS = ([0, 1, 2], [1, 0, 2], [2, 0, 1])
-"""Of every topic: node N leads partition N, and a node of the other kind follows it as leader."""
+"""In every topic, node N leads partition N, and its successor runs the other software."""
 
 both_ways = pytest.mark.parametrize(
     ("coordinator", "other"), [(0, 1), (1, 0)], ids=["kafka", "ours"]
@@ -44,18 +45,19 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster
 
 @pytest.fixture
 def topic(cluster: RunningCluster) -> str:
-    """A new topic, in a cluster that is whole again."""
+    """A new topic, created after all nodes are running and lead their partitions again."""
     cluster.start()
     for name in INTERNAL:
         cluster.wait_in_sync(name)
         cluster.elect_preferred(name, len(REPLICAS))
+        wait_for_preferred_leaders(cluster, name)
     name = uuid4().hex
     cluster.create_topic(name, assignment=REPLICAS)
     return name
 
 
 def key_of(cluster: RunningCluster, node: Node, prefix: str) -> str:
-    """A name that this node coordinates, as a transactional id and as a group."""
+    """Return a name that this node coordinates, both as a transactional id and as a group id."""
     keys = (f"{prefix}-{number}" for number in count())
     return next(key for key in keys if cluster.coordinator(key, of_transaction=True) is node)
 
@@ -65,7 +67,7 @@ def transaction(value: str, offset: int) -> list[str]:
 
 
 @both_ways
-def test_a_leader_refuses_what_the_coordinator_does_not_know(
+def test_leader_verifies_transactions_with_the_coordinator(
     cluster: RunningCluster, topic: str, coordinator: int, other: int
 ) -> None:
     name = key_of(cluster, cluster[coordinator], topic)
@@ -85,7 +87,7 @@ def test_a_leader_refuses_what_the_coordinator_does_not_know(
             (producer, 10, ErrorCode.INVALID_TXN_STATE),
             (producer, 11, ErrorCode.TRANSACTION_ABORTABLE),
             (zombie, 12, ErrorCode.INVALID_PRODUCER_EPOCH),
-            (producer, 12, ErrorCode.NONE),  # The leader has the partition added.
+            (producer, 12, ErrorCode.NONE),  # The leader adds the partition itself.
         ):
             batch = batch_of(
                 b"not added",
@@ -100,7 +102,7 @@ def test_a_leader_refuses_what_the_coordinator_does_not_know(
 
 @both_ways
 @both_protocols
-def test_transactions_end_on_both_kinds_and_outlive_their_coordinator(
+def test_transactions_complete_and_survive_a_coordinator_failure(
     cluster: RunningCluster, topic: str, coordinator: int, other: int, library: str
 ) -> None:
     name, group = (key_of(cluster, cluster[each], topic) for each in (coordinator, other))
@@ -124,5 +126,8 @@ def test_transactions_end_on_both_kinds_and_outlive_their_coordinator(
         producer.do(*transaction("inherited", 4))
         cluster[coordinator].kill()
         producer.do("commit")
-        assert cluster.coordinator(name, of_transaction=True) is cluster[other]
+        cluster.until(
+            "the new coordinator",
+            lambda: cluster.coordinator(name, of_transaction=True) is cluster[other],
+        )
         assert_committed([b"first", b"second", b"inherited"], 4)

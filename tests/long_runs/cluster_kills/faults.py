@@ -1,4 +1,4 @@
-"""What is done to a cluster under load: each fault picks its victim, strikes, and is undone."""
+"""The faults for a cluster under load. Each one picks a node, disrupts it and then restores it."""
 
 import time
 from collections.abc import Callable, Sequence
@@ -7,16 +7,16 @@ from typing import NamedTuple
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.namespaces import Network
+from harness.waiting import wait_until
 
 PAUSE_S = 15.0
-CUT_S = 12.0  # Longer than the session, so that the majority goes on without the victim.
-_PATIENCE_S = 120.0
-# What was acknowledged before the fault has been told by then.
+CUT_S = 12.0  # This exceeds the broker session timeout, so the majority fences the isolated node.
+# After this time, the writers have reported all acknowledgements from before a fault.
 _ON_THE_WAY_S = 0.3
 
 
-class Scene(NamedTuple):
-    """Where faults happen. `progress` tells how many records are acknowledged by each writer."""
+class FaultTarget(NamedTuple):
+    """The target of a fault. `progress` returns each writer's number of acknowledged records."""
 
     cluster: RunningCluster
     topic: str
@@ -25,70 +25,74 @@ class Scene(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """`strike` does it and undoes it; it returns only when acknowledgements come again."""
+    """A named fault. `inject` injects and heals it, and returns once writes succeed again."""
 
     name: str
-    strike: Callable[[Scene], None]
+    inject: Callable[[FaultTarget], None]
 
 
-def until_progress(scene: Scene) -> None:
-    """Until every writer has had acknowledgements for something sent from now on."""
+def wait_for_acknowledgements(scene: FaultTarget) -> None:
+    """Wait until every writer has received new acknowledgements."""
     time.sleep(_ON_THE_WAY_S)
     before = scene.progress()
-    deadline = time.monotonic() + _PATIENCE_S
-    while not all(now > then for now, then in zip(scene.progress(), before, strict=True)):
-        assert time.monotonic() < deadline, f"no acknowledgement for {_PATIENCE_S} s: {before}"
-        time.sleep(0.01)
+    wait_until(
+        scene.progress,
+        lambda counts: all(now > then for now, then in zip(counts, before, strict=True)),
+        what=f"more acknowledgements than {before}",
+        timeout_s=120,
+    )
 
 
-def leader(scene: Scene) -> Node:
+def leader(scene: FaultTarget) -> Node:
     return scene.cluster.leader(scene.topic)
 
 
-def controller(scene: Scene) -> Node:
+def controller(scene: FaultTarget) -> Node:
     return scene.cluster.controller()
 
 
-def follower(scene: Scene) -> Node:
-    """Of the first partition, and no active controller if there is a choice."""
+def follower(scene: FaultTarget) -> Node:
+    """Return a follower of the first partition, if possible not the active controller."""
     others = scene.cluster.others(leader(scene))
     active = controller(scene)
     return next((node for node in others if node is not active), others[0])
 
 
-def _kill(victim: Callable[[Scene], Node]) -> Callable[[Scene], None]:
-    def strike(scene: Scene) -> None:
+def _kill(victim: Callable[[FaultTarget], Node]) -> Callable[[FaultTarget], None]:
+    def inject(scene: FaultTarget) -> None:
         node = victim(scene)
         node.kill()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
         node.spawn()
 
-    return strike
+    return inject
 
 
-def _kill_all(scene: Scene) -> None:
+def _kill_all(scene: FaultTarget) -> None:
     scene.cluster.kill()
     scene.cluster.start()
-    until_progress(scene)
+    wait_for_acknowledgements(scene)
 
 
-def _pause(victim: Callable[[Scene], Node]) -> Callable[[Scene], None]:
-    def strike(scene: Scene) -> None:
+def _pause(victim: Callable[[FaultTarget], Node]) -> Callable[[FaultTarget], None]:
+    def inject(scene: FaultTarget) -> None:
         node = victim(scene)
         node.pause()
         time.sleep(PAUSE_S)
         node.resume()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
 
-    return strike
+    return inject
 
 
 def _cut(
-    victim: Callable[[Scene], Node], *, hears: bool, is_heard: bool, by_clients: bool
-) -> Callable[[Scene], None]:
-    """Cut a node off its peers; `by_clients`: these still reach it, as from its own data centre."""
+    victim: Callable[[FaultTarget], Node], *, hears: bool, is_heard: bool, by_clients: bool
+) -> Callable[[FaultTarget], None]:
+    """Return a fault that isolates a node from its peers. With `by_clients`, clients still reach
+    it.
+    """
 
-    def strike(scene: Scene) -> None:
+    def inject(scene: FaultTarget) -> None:
         network = scene.network
         assert network is not None, "cuts need network namespaces"
         node = victim(scene)
@@ -100,9 +104,9 @@ def _cut(
                 network.drop(other, node.host)
         time.sleep(CUT_S)
         network.heal()
-        until_progress(scene)
+        wait_for_acknowledgements(scene)
 
-    return strike
+    return inject
 
 
 KILLS = (
@@ -112,19 +116,19 @@ KILLS = (
     Fault("kill -9 all at once", _kill_all),
 )
 PAUSES = (
-    Fault("stop the leader for 15 s", _pause(leader)),
-    Fault("stop the controller for 15 s", _pause(controller)),
-    Fault("stop a follower for 15 s", _pause(follower)),
+    Fault("pause the leader for 15 s", _pause(leader)),
+    Fault("pause the controller for 15 s", _pause(controller)),
+    Fault("pause a follower for 15 s", _pause(follower)),
 )
 CUTS = tuple(
     Fault(
-        f"cut {name}, {way}, {'clients reach it' if by_clients else 'from clients too'}",
+        f"isolate {name} from {'its peers' if by_clients else 'peers and clients'}, {way}",
         _cut(victim, hears=hears, is_heard=is_heard, by_clients=by_clients),
     )
     for way, hears, is_heard in (
-        ("both ways", False, False),
-        ("it is not heard", True, False),
-        ("it hears nothing", False, True),
+        ("both directions", False, False),
+        ("outgoing packets only", True, False),
+        ("incoming packets only", False, True),
     )
     for name, victim in (("the leader", leader), ("the controller", controller))
     for by_clients in (True, False)

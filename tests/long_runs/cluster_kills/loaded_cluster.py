@@ -1,4 +1,6 @@
-"""A cluster whose records are counted: two idempotent writers, then every record is looked for."""
+"""Puts a cluster under the load of two idempotent writers, and verifies their
+records afterwards.
+"""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -6,32 +8,34 @@ from contextlib import ExitStack, contextmanager
 from harness import replicas
 from harness.cluster import RunningCluster
 
-from long_runs.cluster_kills.faults import Scene, until_progress
+from long_runs.cluster_kills.faults import FaultTarget, wait_for_acknowledgements
 from long_runs.cluster_kills.run import PARTITIONS, TOPIC, WRITERS, read_all
 from long_runs.cluster_kills.verdict import Row
 from long_runs.cluster_kills.writer import Writer
 
 
 class Load:
-    """The writers of a running cluster; `scene` is what faults are done to."""
+    """The writers of a running cluster. Faults are applied to `scene`."""
 
     def __init__(self, cluster: RunningCluster, writers: list[Writer]) -> None:
         self._cluster = cluster
         self._writers = writers
-        self.scene = Scene(cluster, TOPIC, None, lambda: [each.acked for each in writers])
+        self.scene = FaultTarget(cluster, TOPIC, None, lambda: [each.acked for each in writers])
 
-    def goes_on(self) -> None:
-        """Wait until each writer has had something acknowledged, and nobody has failed."""
-        until_progress(self.scene)
+    def wait_for_progress(self) -> None:
+        """Wait until each writer has received new acknowledgements, and assert that none has
+        failed.
+        """
+        wait_for_acknowledgements(self.scene)
         for writer in self._writers:
-            writer.assert_well()
+            writer.assert_healthy()
 
-    def judge(self) -> str:
-        """Stop writing, count the records, then stop all nodes and compare their files."""
+    def verify(self) -> str:
+        """Stop the writers and verify the records. Then kill all nodes and compare their logs."""
         acknowledged: dict[Row, int] = {}
         for writer in self._writers:
             acknowledged |= writer.stop()
-        verdict = read_all(self._cluster.bootstrap).judge(acknowledged)
+        verdict = read_all(self._cluster.bootstrap).verify(acknowledged)
         assert verdict.clean, verdict
         self._cluster.wait_in_sync(TOPIC)
         ends = [self._end(index) for index in range(PARTITIONS)]
@@ -42,13 +46,13 @@ class Load:
         return str(verdict)
 
     def _end(self, partition: int) -> int:
-        with self._cluster.leader(TOPIC, partition).peer() as peer:
+        with self._cluster.leader(TOPIC, partition).peer(60) as peer:
             return peer.end_offset(TOPIC, partition)
 
 
 @contextmanager
 def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
-    """Load on a topic whose partitions are led by one node each."""
+    """Create a topic in which each node leads one partition, and start writing to it."""
     ids = cluster.node_ids
     assignment = [ids[index:] + ids[:index] for index in range(PARTITIONS)]
     cluster.create_topic(TOPIC, assignment=assignment)
@@ -58,5 +62,5 @@ def loaded(cluster: RunningCluster, rate: int = 500) -> Iterator[Load]:
             writers.append(Writer(library, cluster.bootstrap, TOPIC, PARTITIONS, rate))
             stack.callback(writers[-1].kill)
         load = Load(cluster, writers)
-        load.goes_on()
+        load.wait_for_progress()
         yield load

@@ -1,4 +1,4 @@
-"""One log directory on a simulated disk, what was promised of it, and what a crash has left."""
+"""Runs a log on a simulated disk next to a model, and checks what survives a crash."""
 
 import errno
 import uuid
@@ -22,17 +22,17 @@ FOR_EVER_MS = 10**15
 
 
 class Broken(AssertionError):
-    """The log has broken a promise; the text says which."""
+    """The log has violated a guarantee. The message names the guarantee."""
 
 
 def require(holds: bool, promise: str) -> None:
-    """Plain assert, but never optimised away."""
+    """Raise Broken unless `holds` is true. Unlike `assert`, this also works under `python -O`."""
     if not holds:
         raise Broken(promise)
 
 
 class Stored:
-    """One batch of the model."""
+    """A batch in the model."""
 
     __slots__ = ("data", "header")
 
@@ -42,19 +42,21 @@ class Stored:
 
 
 class World:
-    """`versions` are the logs that a loss of power may bring back: the last one is what is.
+    """A log directory and the model of what it must contain.
 
-    Cuts add a version, a flush leaves one. Below `promised` no record may ever be missing: that is
-    what a flush or a clean stop has covered. Below `deleted` none may come back. With
-    `every_append` each append is flushed before it counts as done (`flush.messages=1`), else the
-    page cache has to do.
+    `versions` lists the logs that a power loss may bring back, and its last item is the current
+    log. A truncation adds a version, and a flush removes all but the last.
+
+    Records below `promised` were flushed and must never be missing. Records below `deleted` must
+    never reappear. With `every_append`, each append is flushed, as with `flush.messages=1`.
     """
 
     def __init__(self, seed: int, *, every_append: bool) -> None:
         self.disk = SimDisk(seed)
         self.every_append = every_append
         self.versions: list[list[Stored]] = [[]]
-        # By base offset: what lay below the log start when the log was opened.
+        # These batches were below the log start offset when the log was opened, keyed by base
+        # offset.
         self.below_start: dict[int, Stored] = {}
         self.promised = 0
         self.start = 0
@@ -73,10 +75,10 @@ class World:
         mount.fsync_dir_now("/")
         self.open(mount)
 
-    # -- life -------------------------------------------------------------------------------------
+    # -- lifecycle
 
     def open(self, mount: Mount) -> None:
-        """Start a process on the disk."""
+        """Open the log directory, as a new process would."""
         self.directory = LogDirectory.open(mount, ROOT, node_id=1)
         found = {one.topic: one for one in self.directory.scan(NOW_MS)}
         common = {
@@ -87,7 +89,7 @@ class World:
         if "t" in found and found["t"].topic_id == TOPIC_ID:
             self.log = self.directory.open_log("t", 0, **common)  # type: ignore[arg-type]
         else:
-            require(self.promised == 0, "a log that was flushed has lost its name or its id")
+            require(self.promised == 0, "a flushed log has lost its directory or its topic id")
             if "t" in found:
                 self.directory.set_aside("t", 0, uuid.uuid4())
             self.log = self.directory.create_log("t", 0, TOPIC_ID, **common)  # type: ignore[arg-type]
@@ -95,19 +97,19 @@ class World:
         self.mount = mount
 
     async def run(self, steps: Sequence[Step]) -> None:
-        """Do all steps; ProcessGone when a crash has been set and is reached."""
+        """Run all steps. Raises ProcessGone when a scheduled crash is reached."""
         for name, first, second in steps:
             await getattr(self, f"_{name}")(first, second)
 
     def fresh(self) -> Mount:
-        """The disk for the next process."""
+        """Mount the disk for the next process."""
         return self.disk.mount()
 
-    # -- steps ------------------------------------------------------------------------------------
+    # -- steps
 
     @property
     def batches(self) -> list[Stored]:
-        """What the log must hold now."""
+        """The batches that the log must contain now."""
         return self.versions[-1]
 
     async def _append(self, first: int, second: int) -> None:
@@ -120,7 +122,9 @@ class World:
         made = batch(
             1 + second % 3, size=second % 200, producer=(producer, 0, sequence), transactional=True
         )
-        require(self.log.producers.check(read_header(made)) is None, "the next batch in sequence")
+        require(
+            self.log.producers.check(read_header(made)) is None, "the next sequence was rejected"
+        )
         await self._write(made)
 
     async def _marker(self, first: int, second: int) -> None:
@@ -131,13 +135,15 @@ class World:
         stored = bytearray(made)
         stored[0:8] = end.to_bytes(8, "big")
         stored[12:16] = self.epoch.to_bytes(4, "big")
-        self.batches.append(Stored(bytes(stored)))  # it may be there before `append` returns
-        require(self.log.append(made, read_header(made), self.epoch, NOW_MS) == end, "the next")
+        self.batches.append(Stored(bytes(stored)))  # A crash inside `append` may keep it.
+        require(
+            self.log.append(made, read_header(made), self.epoch, NOW_MS) == end, "wrong base offset"
+        )
         if self.every_append:
             await self._flush(0, 0)
 
     async def _full(self, first: int, second: int) -> None:
-        """The disk has no room for an append, which leaves everything as it was."""
+        """Append to a full disk, and check that the failed append changes nothing."""
         active = f"{PATH}/{self.log.segments.base_offsets[-1]:020d}.log"
         before = self.log.log_end_offset
         self.disk.fail("append", active, error=errno.ENOSPC)
@@ -149,25 +155,25 @@ class World:
         self.disk.heal()
         segment = self.log.segments.active
         last_entry = max(segment.index.positions, default=-1)
-        require(last_entry < max(segment.size, 1), "an index entry of what is not there")
+        require(last_entry < max(segment.size, 1), "an index entry points beyond the segment")
         self._read_back()
 
     def _read_back(self) -> None:
-        """Each batch is found by its offset."""
+        """Check that each batch can be read at its offset."""
         log = self.log
         for one in self.batches:
             offset = one.header.base_offset
             if offset >= log.log_start_offset:
                 read = log.read(offset, 0, max_offset=log.log_end_offset, min_one_batch=True)
-                require(read.region is not None, "a batch is not found")
+                require(read.region is not None, "a batch cannot be read at its offset")
                 assert read.region is not None
                 data = read.region.read(0, read.size)
                 read.region.release()
-                require(data == one.data, "another batch is found")
+                require(data == one.data, "a read returned the wrong batch")
 
     async def _flush(self, first: int, second: int) -> None:
         wanted = self.log.log_end_offset
-        require(await self.log.flush() >= wanted, "a flush covers what was there")
+        require(await self.log.flush() >= wanted, "a flush did not cover all records")
         self._promise()
 
     async def _roll(self, first: int, second: int) -> None:
@@ -190,13 +196,16 @@ class World:
         self.deleted = min(self.deleted, log.log_start_offset)
         starts = [start for _, start in log.leader_epochs.entries()]
         if log.log_end_offset < before:
-            require(max(starts, default=-1) < log.log_end_offset, "an epoch of what was cut")
+            require(
+                max(starts, default=-1) < log.log_end_offset, "a truncated leader epoch remains"
+            )
         self._read_back()
         await self._lead(0, 0)
 
     async def _restart_at(self, first: int, second: int) -> None:
         offset = max(0, self.log.log_end_offset - 20 + first % 40)
-        # The start is lowered before the files go, so a crash between shows what they still hold.
+        # The log start is lowered before the files are deleted, so a crash in between exposes their
+        # batches.
         held = self.below_start | {one.header.base_offset: one for one in self.batches}
         self.below_start = {}
         self.versions += [[held[base] for base in sorted(held)], []]
@@ -220,7 +229,7 @@ class World:
 
     async def _retain(self, first: int, second: int) -> None:
         log = self.log
-        # What goes was allowed to go, whether its files are gone by then or not.
+        # Retention may delete these segments, whether or not their files are gone at the crash.
         self.start = max(self.start, log.segments.base_offsets[-1])
         log.delete_old_segments(NOW_MS, log.log_end_offset)
         self.start = log.log_start_offset
@@ -234,13 +243,13 @@ class World:
         await self.directory.close(clean=True)
         self._promise()
         self.open(self.mount)
-        require(self.directory.was_clean, "a clean stop leaves the marker")
+        require(self.directory.was_clean, "a clean shutdown left no marker file")
         self.check(clean=True)
 
-    # -- promises ---------------------------------------------------------------------------------
+    # -- checks
 
     def _promise(self) -> None:
-        """All there is was promised now: it must be what every loss of power leaves."""
+        """Mark the whole log as durable, and check that any power loss would preserve it."""
         self.checks += 1
         self.versions = [self.batches]
         self.promised = self.log.log_end_offset
@@ -250,34 +259,36 @@ class World:
             self.disk.surely(f"{PATH}/{base:020d}.log") or b""
             for base in self.log.segments.base_offsets
         )
-        require(surely.endswith(wanted), "a loss of power now would take what was flushed")
+        require(surely.endswith(wanted), "a power loss now would lose flushed records")
 
     def check(self, *, clean: bool = False) -> None:
-        """After an opening: the log is one of the versions, and nothing promised is missing."""
+        """Check a reopened log: it must be one of `versions` and contain all flushed records."""
         log = self.log
         found = stored(log)
         for one in found:
             require(has_valid_crc(memoryview(one)), "a damaged batch is served")
         start, end = log.log_start_offset, log.log_end_offset
-        require(start <= max(self.start, end), "the log start offset moved beyond what was asked")
-        require(start >= self.deleted, "records are back that were reported as deleted")
+        require(start <= max(self.start, end), "the log start offset is higher than requested")
+        require(start >= self.deleted, "records have reappeared after their deletion")
         legal = [version for version in self.versions if is_run(found, version, start, end)]
-        require(bool(legal), f"the log from {start} to {end} is none that ever was")
+        require(bool(legal), f"the log from {start} to {end} matches no earlier version")
         must = [
             one
             for one in self.batches
             if one.header.base_offset >= max(self.start, start)
             and one.header.next_offset <= self.promised
         ]
-        require({one.data for one in must} <= set(found), "promised records are gone")
-        require(end >= self.promised or self.promised == 0, "the promised end is gone")
+        require({one.data for one in must} <= set(found), "flushed records are missing")
+        require(
+            end >= self.promised or self.promised == 0, "the log ends before the flushed offset"
+        )
         if clean:
-            require(legal[-1] is self.batches, "a clean stop keeps everything")
+            require(legal[-1] is self.batches, "a clean shutdown lost changes")
         check_derived(log, found)
         self.below_start |= {
             one.header.base_offset: one for one in legal[-1] if one.header.next_offset <= start
         }
-        # What has been found is the truth from here on.
+        # From here on, the recovered log is the model.
         self.versions = [[Stored(one) for one in found]]
         self.start = start
         self.promised = min(self.promised, end)
@@ -285,7 +296,7 @@ class World:
 
 
 def stored(log: PartitionLog) -> list[bytes]:
-    """All batches that a reader gets."""
+    """Return all batches that a consumer can read from the log."""
     found: list[bytes] = []
     offset = log.log_start_offset
     while True:
@@ -300,7 +311,7 @@ def stored(log: PartitionLog) -> list[bytes]:
 
 
 def is_run(found: list[bytes], version: list[Stored], start: int, end: int) -> bool:
-    """Whether `found` are the batches of `version` from the one that holds `start` up to `end`."""
+    """Return whether `found` equals the batches of `version` between `start` and `end`."""
     wanted = [
         one.data
         for one in version
@@ -310,35 +321,43 @@ def is_run(found: list[bytes], version: list[Stored], start: int, end: int) -> b
 
 
 def check_derived(log: PartitionLog, found: list[bytes]) -> None:
-    """Indexes, epochs, times and producers say what the batches say."""
+    """Check that indexes, leader epochs, timestamps and producer state agree with the batches."""
     last: dict[int, tuple[int, int]] = {}
     for one in found:
         header = read_header(one)
         if header.base_offset >= log.log_start_offset:
             epoch = log.leader_epochs.at(header.base_offset)
-            require(epoch == header.partition_leader_epoch, "the epoch of a batch")
+            require(
+                epoch == header.partition_leader_epoch,
+                "a batch's leader epoch is not in the epoch cache",
+            )
         if header.producer_id >= 0 and not header.is_control:
             last[header.producer_id] = (header.last_sequence, header.last_offset)
     for producer_id, (sequence, offset) in last.items():
         entry = log.producers.entries.get(producer_id)
-        require(entry is not None, "a producer is forgotten")
+        require(entry is not None, "a producer is missing from the producer state")
         assert entry is not None
-        require((entry.last_sequence, entry.last_offset) == (sequence, offset), "its last batch")
+        require(
+            (entry.last_sequence, entry.last_offset) == (sequence, offset),
+            "a producer's last batch is wrong",
+        )
     known = {read_header(one).producer_id for one in found}
     if log.log_start_offset == 0 and found and read_header(found[0]).base_offset == 0:
         extra = {key for key, entry in log.producers.entries.items() if entry.last_offset >= 0}
-        require(extra <= known, "a producer of batches that are not there")
+        require(extra <= known, "the producer state has a producer without batches")
         require(
             sorted(log.reader.aborted_transactions(0, 2**62)) == aborted(found),
-            "aborted transactions",
+            "the aborted transactions do not match the batches",
         )
     stamps = [read_header(one).max_timestamp for one in found]
     if stamps:
-        require(log.segments.largest_timestamp() >= max(stamps), "the largest timestamp")
+        require(
+            log.segments.largest_timestamp() >= max(stamps), "the largest timestamp is too small"
+        )
 
 
 def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:
-    """The aborted transactions by a plain reading of all batches."""
+    """Compute the aborted transactions by scanning all batches."""
     begun: dict[int, int] = {}
     ended = []
     for one in found:
@@ -356,7 +375,8 @@ def aborted(found: list[bytes]) -> list[tuple[int, int, int, int]]:
 
 
 def _is_abort(one: bytes) -> bool:
-    # Its one record: length, attributes, two deltas, key length; then the key: version, type.
+    # The marker's record has a length, attributes, two deltas and a key length. The key follows,
+    # with a version and then the type.
     return one[61 + 7 : 61 + 9] == b"\0\0"
 
 
@@ -369,10 +389,10 @@ async def crash_and_recover(
     moment: CrashTiming,
     every_append: bool,
 ) -> int | None:
-    """One case: the steps up to a crash, the next process, and again a clean stop.
+    """Run the steps until the crash, recover, check the log, and shut down cleanly.
 
-    Returns how often promises were checked, None if the scenario has fewer operations. The next
-    process crashes, too, in its first operations, when the seed says so.
+    Return the number of durability checks, or None if the scenario ends before `operation`. For
+    some seeds, the recovering process crashes too.
     """
     world = World(seed, every_append=every_append)
     world.disk.crash_at(operation, power=power, moment=moment)
@@ -399,6 +419,6 @@ async def crash_and_recover(
 
 
 def keep_all_written(world: World) -> None:
-    """A kill takes nothing that was written: the page cache survives."""
+    """Require all written batches to survive, because a kill does not clear the page cache."""
     if len(world.versions) == 1 and world.batches:
         world.promised = max(world.promised, world.batches[-1].header.base_offset)

@@ -1,4 +1,4 @@
-"""python -m long_runs.metrics: needs `prometheus` and `promtool`; about two minutes."""
+"""Runs the Prometheus test. It needs `prometheus` and `promtool`, and takes about two minutes."""
 
 import shutil
 import subprocess
@@ -6,22 +6,19 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.broker import Software, free_port
+from harness.broker import Listener, Software, free_port, listener_settings
 from harness.cluster import RunningCluster
 
-from long_runs.metrics import story
+from long_runs.metrics import steps
 from long_runs.metrics.prometheus import scraping
 
-# The brokers ask each other for end offsets as a user who has to log in.
+# The brokers must authenticate when they ask each other for end offsets.
 _LOGIN = (
     "org.apache.kafka.common.security.plain.PlainLoginModule required "
     'username="broker" password="secret" user_broker="secret";'
 )
 _SECURED = {
     "inter.broker.listener.name": "INTERNAL",
-    "listener.security.protocol.map": (
-        "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,INTERNAL:SASL_PLAINTEXT"
-    ),
     "sasl.enabled.mechanisms": "PLAIN",
     "sasl.mechanism.inter.broker.protocol": "PLAIN",
     "listener.name.internal.plain.sasl.jaas.config": _LOGIN,
@@ -38,22 +35,18 @@ def main() -> None:
         targets = []
         for node in cluster.nodes:
             port = free_port()
-            advertised = f"PLAINTEXT://{node.bootstrap},INTERNAL://{node.host}:{free_port()}"
-            own = {
-                "listeners": f"{advertised},CONTROLLER://{node.controller_address}",
-                "advertised.listeners": advertised,
-                "minikafka.metrics.port": str(port),
-            }
+            own = listener_settings(node, Listener("INTERNAL", free_port(), "SASL_PLAINTEXT"))
+            own["minikafka.metrics.port"] = str(port)
             node.configure(cluster.node_settings | _SECURED | own)
             targets.append(f"{node.host}:{port}")
         with (
             cluster,
             scraping(Path(scratch, "prometheus"), targets) as prometheus,
-            story.under_load(cluster),
+            steps.under_load(cluster),
         ):
-            story.counts_are_exact(cluster, prometheus)
-            story.the_dashboard_has_data(prometheus)
-            story.the_controller_dies_and_returns(cluster, prometheus)
+            steps.counts_are_exact(cluster, prometheus)
+            steps.the_dashboard_has_data(prometheus)
+            steps.the_controller_dies_and_returns(cluster, prometheus)
 
 
 if __name__ == "__main__":

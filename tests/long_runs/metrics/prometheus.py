@@ -1,4 +1,4 @@
-"""A Prometheus process on loopback with the files of `minikafka monitoring`, and its queries."""
+"""Runs Prometheus with the files that `minikafka monitoring` writes, and queries it."""
 
 import json
 import subprocess
@@ -10,18 +10,19 @@ from typing import Any
 from urllib.parse import urlencode
 
 from harness.broker import free_port
-from harness.metrics import get, until
+from harness.metrics import get
+from harness.waiting import wait_until
 
 
 class Prometheus:
-    """Asks the one at `address`; `directory` has its files."""
+    """A client for the Prometheus at `address`, whose files are in `directory`."""
 
     def __init__(self, address: str, directory: Path) -> None:
         self.address = address
         self.directory = directory
 
     def query(self, expression: str) -> list[dict[str, Any]]:
-        """The series of an instant query."""
+        """Run an instant query and return its series."""
         status, text = get(self.address, f"/api/v1/query?{urlencode({'query': expression})}")
         assert status == 200, f"{expression}: {text}"
         return list(json.loads(text)["data"]["result"])
@@ -30,17 +31,19 @@ class Prometheus:
         return [float(each["value"][1]) for each in self.query(expression)]
 
     def expect(self, expression: str, *values: float, timeout_s: float = 60) -> None:
-        """Wait until the query gives exactly these values."""
-        try:
-            until(lambda: sorted(self.values(expression)) == sorted(values), timeout_s)
-        except AssertionError:
-            raise AssertionError(f"{expression}: {self.query(expression)}, not {values}") from None
+        """Wait until the query returns exactly these values."""
+        wait_until(
+            lambda: sorted(self.values(expression)),
+            lambda found: found == sorted(values),
+            what=f"{expression} to be {values}",
+            timeout_s=timeout_s,
+        )
         sys.stderr.write(f"ok  {expression} = {list(values)}\n")
 
 
 @contextmanager
 def scraping(directory: Path, targets: Iterable[str]) -> Iterator[Prometheus]:
-    """All is as shipped, but that it scrapes and evaluates every two seconds."""
+    """Start Prometheus with the shipped configuration, but with intervals of two seconds."""
     command = [sys.executable, "-m", "minikafka", "monitoring", str(directory), *targets]
     subprocess.run(command, check=True)
     config, address = directory / "prometheus.yml", f"127.0.0.1:{free_port()}"
@@ -54,7 +57,7 @@ def scraping(directory: Path, targets: Iterable[str]) -> Iterator[Prometheus]:
     ]
     with subprocess.Popen(["prometheus", *flags]) as process:
         try:
-            until(lambda: get(address, "/-/ready")[0] == 200)
+            wait_until(lambda: get(address, "/-/ready")[0] == 200, tolerate=ConnectionError)
             yield Prometheus(address, directory)
         finally:
             process.kill()

@@ -1,7 +1,8 @@
-"""A storm of bad frames before and during logins, none of which has valid credentials.
+"""Sends malformed frames before and during SASL authentication, never with valid credentials.
 
-Each goes on a connection of its own, behind the sound steps that lead to its place in a login, and
-a Metadata request follows it. The broker may answer the APIs of a login, and must then close.
+Each bad frame gets a new connection, where it replaces one step of an otherwise well-formed
+exchange. A Metadata request follows. The broker may respond to the authentication APIs, but must
+then close the connection.
 """
 
 import struct
@@ -13,7 +14,7 @@ from harness.broker import RunningBroker, Software
 from harness.logins import OAUTHBEARER, SHA_256, SHA_512, on_ports, password_change
 from harness.peer import Peer, framed
 
-from long_runs.robustness.storm import BadAnswerError, Storm
+from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
 from minikafka.channel.sasl_mechanisms import oauth_bearer
 from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -34,7 +35,7 @@ MESSAGES = {
 
 
 def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
-    """Its usual listener stays plain."""
+    """Return a broker with an additional SASL listener. Its usual listener stays plaintext."""
     broker = RunningBroker(directory, software=Software.MINIKAFKA)
     own = {
         "connection.failed.authentication.delay.ms": "0",
@@ -45,8 +46,8 @@ def broker_with_sasl(directory: Path, sasl_port: int) -> RunningBroker:
     return broker
 
 
-class LoginStorm(Storm):
-    """Sends its frames to the listener with SASL."""
+class SaslFuzzer(Fuzzer):
+    """A fuzzer that sends its frames to the SASL listener."""
 
     def __init__(self, broker: RunningBroker, seed: int, sasl_port: int) -> None:
         super().__init__(broker, seed)
@@ -55,11 +56,11 @@ class LoginStorm(Storm):
             peer.call(password_change("alice", "alice-secret", SHA_256), 0)
 
     def run(self, count: int) -> None:
-        """Send `count` bad frames. Raises BadAnswerError."""
+        """Send `count` bad frames. Raises BadAnswerError if the broker misbehaves."""
         for _ in range(count):
             payloads = self._login_with_a_fault()
             with Peer(self.broker.host, self._sasl_port) as peer:
-                self._judge_login(payloads, list(_answers(peer, payloads)))
+                self._validate_login(payloads, list(_answers(peer, payloads)))
             self.outcomes["closed"] += 1
 
     def _login_with_a_fault(self) -> list[bytes]:
@@ -68,26 +69,30 @@ class LoginStorm(Storm):
         messages = list(MESSAGES[mechanism])
         lot = source.random()
         if lot < 0.4:
-            place = source.randrange(len(messages))
-            messages[place] = self._mutator.damaged(messages[place])
+            position = source.randrange(len(messages))
+            messages[position] = self._mutator.damaged(messages[position])
         steps = [
             framed(ApiVersionsRequest(), 0)[4:],
             framed(SaslHandshakeRequest(mechanism=mechanism), 0 if is_bare else 1)[4:],
             *(each if is_bare else _authenticate(each, source.randint(0, 2)) for each in messages),
         ]
         if lot >= 0.4:
-            place = source.randrange(len(steps))
-            steps[place] = self._mutator.damaged(steps[place]) if lot < 0.7 else self._shot().data
+            position = source.randrange(len(steps))
+            steps[position] = (
+                self._mutator.damaged(steps[position]) if lot < 0.7 else self._next_request().data
+            )
         return steps
 
-    def _judge_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
+    def _validate_login(self, payloads: list[bytes], answers: list[bytes]) -> None:
         sent = " ".join(payload.hex() for payload in payloads)
         if any(answer.startswith(SENTINEL.to_bytes(4)) for answer in answers):
-            raise BadAnswerError(f"served without a login, after {sent}")
+            raise BadAnswerError(f"the broker served an unauthenticated client that sent {sent}")
         for payload, answer in zip(payloads, answers, strict=False):
             has_header = len(payload) >= 8 and answer[:4] == payload[4:8]
             if has_header and int.from_bytes(payload[:2]) not in OF_A_LOGIN:
-                raise BadAnswerError(f"{payload.hex()} was answered before a login, in {sent}")
+                raise BadAnswerError(
+                    f"{payload.hex()} was answered before authentication in {sent}"
+                )
         self.outcomes["answered"] += len(answers)
 
 
@@ -96,9 +101,10 @@ def _authenticate(message: bytes, version: int) -> bytes:
 
 
 def _answers(peer: Peer, payloads: list[bytes]) -> Iterator[bytes]:
-    """All up to the end of the connection."""
+    """Send the payloads, and yield all responses until the broker closes the connection."""
     frames = [struct.pack(">i", len(payload)) + payload for payload in payloads]
-    # Twice: the first may be taken for a token, which OAUTHBEARER does not refuse at once.
+    # The request is sent twice, because OAUTHBEARER may read the first as a token and reject it
+    # only later.
     frames += [framed(MetadataRequest(topics=[]), 1, correlation_id=SENTINEL)] * 2
     try:
         with suppress(ConnectionError):
@@ -106,4 +112,6 @@ def _answers(peer: Peer, payloads: list[bytes]) -> Iterator[bytes]:
             while True:
                 yield peer._receive(int.from_bytes(peer._receive(4)))
     except TimeoutError as error:
-        raise BadAnswerError(f"stays open after {b''.join(frames).hex()}") from error
+        raise BadAnswerError(
+            f"the connection stayed open after {b''.join(frames).hex()}"
+        ) from error

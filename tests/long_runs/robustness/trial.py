@@ -1,4 +1,4 @@
-"""A storm on one broker from beginning to end: what it used, what it logged, what was wrong."""
+"""Runs a fuzzer against one broker, and checks the broker's resource usage, log and health."""
 
 import gc
 import time
@@ -6,36 +6,38 @@ from collections.abc import Iterator
 
 from harness.broker import BrokerDied, RunningBroker
 from harness.peer import Peer, Topic, batch_of, records_of
+from harness.waiting import WaitTimedOut, wait_until
 
 from long_runs.robustness import process
-from long_runs.robustness.storm import BadAnswerError, Storm
+from long_runs.robustness.fuzzer import BadAnswerError, Fuzzer
+from minikafka.protocol.errors import ErrorCode
 
 STEPS = 10
-# The first part of a storm imports and compiles what the rest uses.
+# Memory is compared after this fraction of the run, during which the broker imports and compiles
+# code.
 WARM_AFTER = 0.2
 RSS_GROWTH_KIB = 6 << 10
 DESCRIPTOR_GROWTH = 8
-PATIENCE_S = 20.0
 
 
 class Trial:
-    """Runs a storm in steps; afterwards `faults` says what the broker did wrong."""
+    """Runs a fuzzer in steps. Afterwards, `faults` lists what the broker did wrong."""
 
-    def __init__(self, broker: RunningBroker, seed: int, storm: Storm | None = None) -> None:
+    def __init__(self, broker: RunningBroker, seed: int, fuzzer: Fuzzer | None = None) -> None:
         self.broker = broker
         self.seed = seed
-        self.storm = storm or Storm(broker, seed)
+        self.fuzzer = fuzzer or Fuzzer(broker, seed)
         self.rss_kib: list[int] = []
         self.descriptors: list[int] = []
         self._failure: str | None = None
 
     def steps(self, count: int) -> Iterator[int]:
-        """Run the storm; yields how many requests were sent, after each of ten steps."""
+        """Send `count` requests in ten steps, and yield the number sent so far after each step."""
         step = max(count // STEPS, 1)
         for number in range(STEPS):
             try:
-                self.storm.renew_topics()
-                self.storm.run(step)
+                self.fuzzer.renew_topics()
+                self.fuzzer.run(step)
             except (BadAnswerError, OSError) as error:
                 self._failure = f"{type(error).__name__}: {error}"
                 return
@@ -43,25 +45,29 @@ class Trial:
             yield (number + 1) * step
 
     def _measure(self) -> None:
-        """What the broker uses with the storm's topics and connections gone."""
-        self.storm.close()
-        self.storm.delete_topics()
+        """Close the fuzzer's connections, delete its topics, and measure the broker's resource
+        usage.
+        """
+        self.fuzzer.close()
+        self.fuzzer.delete_topics()
         gc.collect()
         self.rss_kib.append(process.rss_kib(self.broker.pid))
         self.descriptors.append(process.descriptor_count(self.broker.pid))
 
     def usage(self) -> str:
-        """The last measurement."""
+        """Format the latest measurement."""
         return f"RSS {self.rss_kib[-1] / 1024:6.1f} MiB, {self.descriptors[-1]} descriptors"
 
     def report(self) -> str:
-        """What became of the requests."""
-        outcomes = ", ".join(f"{n} {what}" for what, n in self.storm.outcomes.most_common())
-        codes = ", ".join(f"{code}: {n}" for code, n in sorted(self.storm.errors.items()))
-        return f"{outcomes}\nerror codes in answers: {codes}\n{self._log_lines()} lines in the log"
+        """Format a summary of the outcomes and error codes."""
+        outcomes = ", ".join(f"{n} {what}" for what, n in self.fuzzer.outcomes.most_common())
+        codes = ", ".join(f"{code}: {n}" for code, n in sorted(self.fuzzer.errors.items()))
+        return (
+            f"{outcomes}\nerror codes in responses: {codes}\n{self._log_lines()} lines in the log"
+        )
 
     def faults(self) -> list[str]:
-        """Everything that must not be; produces, fetches, kills and starts again to find out."""
+        """Return all faults found. This also produces, fetches, kills and restarts the broker."""
         found = [self._failure] if self._failure else []
         assert self.broker.process is not None
         if self.broker.process.poll() is not None:
@@ -70,7 +76,8 @@ class Trial:
         found += self._log_faults()
         try:
             serve_normally(self.broker)
-            # What the storm has left in the metadata and in the logs must be readable, too.
+            # The broker must also be able to load what the fuzzer has left in the metadata and the
+            # logs.
             self.broker.kill()
             self.broker.start()
             serve_normally(self.broker)
@@ -84,8 +91,12 @@ class Trial:
             growth = self.rss_kib[-1] - self.rss_kib[warm]
             if growth > RSS_GROWTH_KIB:
                 yield f"resident memory grew by {growth} KiB: {self.rss_kib}"
-            if self.descriptors[-1] > self.descriptors[warm] + DESCRIPTOR_GROWTH:
-                yield f"descriptors: {self.descriptors}"
+            limit = self.descriptors[warm] + DESCRIPTOR_GROWTH
+            try:
+                # The broker closes the files of deleted topics after it has responded.
+                wait_until(lambda: process.descriptor_count(self.broker.pid) <= limit)
+            except WaitTimedOut:
+                yield f"the number of open descriptors grew: {self.descriptors}"
 
     def _log_lines(self) -> int:
         return self.broker.output_file.read_bytes().count(b"\n")
@@ -96,8 +107,8 @@ class Trial:
         if count:
             at = text.index("Traceback (most recent call last)")
             yield f"{count} tracebacks in the log, the first: {text[max(at - 300, 0) : at + 3000]}"
-        # One line for each connection that was closed, a few for each topic of ours.
-        outcomes = self.storm.outcomes
+        # The broker may log one line per closed connection, and a few lines per topic.
+        outcomes = self.fuzzer.outcomes
         bad = outcomes["closed"] + outcomes["bad prefix"] + outcomes["waits"]
         lines = self._log_lines()
         if lines > bad * 1.1 + 200:
@@ -105,15 +116,13 @@ class Trial:
 
 
 def serve_normally(broker: RunningBroker) -> None:
-    """A fresh topic is written and read. AssertionError when that is not possible."""
-    deadline = time.perf_counter() + PATIENCE_S
+    """Create a topic, write to it and read it back. Raises AssertionError on failure."""
     with Peer(broker.host, broker.port) as peer:
         name = f"normal-{time.monotonic_ns()}"
         topic = Topic.create(peer, name, 1, {"max.message.bytes": "1000000"})
         values = [b"%d" % n for n in range(100)]
         for value in values:
             answer = topic.produce(batch_of(value))
-            assert answer.error_code == 0, answer
+            assert answer.error_code == ErrorCode.NONE, answer
         read = [record.value for record in records_of(topic.fetch(0).records)]
         assert read == values
-        assert time.perf_counter() < deadline

@@ -1,10 +1,10 @@
-"""Takes the broker away under every public awaitable of the SDK, and says how late each returned.
+"""Makes the broker fail during every public async call of the SDK, and reports late returns.
 
     PYTHONPATH=tests python -m long_runs.sdk_trials --trials 100 --seed 1
 
-Each awaitable gets that many trials for each `Failure` of the broker; in half of them the
-broker goes before the call, in half at a random moment among the calls. Exit code 1 when one
-returned more than 0.2 s after its timeout, or raised what is no error of the client's.
+Each call is tried that many times for each kind of failure. In half of the trials the broker fails
+before the call, and in the other half at a random moment during the calls. The exit status is 1 if
+a call returned more than 0.2 s after its timeout or raised an unexpected exception.
 """
 
 import argparse
@@ -52,13 +52,18 @@ async def run(trials: int, seed: int) -> list[Outcome]:
             for failure, moment in plan[first : first + _ROUNDS_OF_A_BROKER]:
                 outcomes += await run_round(world, TRIALS.values(), failure, moment)
         latest = max(outcomes, key=lambda each: each.late_s)
-        say(f"{len(outcomes):>6} trials, latest {latest.late_s * 1000:+.0f} ms: {latest.trial}")
+        say(
+            f"{len(outcomes):>6} trials, worst overrun {latest.late_s * 1000:+.0f} ms: "
+            f"{latest.trial}"
+        )
     return outcomes
 
 
 def report(outcomes: Sequence[Outcome]) -> bool:
-    """Prints a row for each awaitable; whether all kept their time."""
-    say("| awaitable | trials | interrupted | latest, ms | loop's own, ms | too late | the SDK's |")
+    """Print a row for each awaitable, and return whether all calls were on time and
+    without faults.
+    """
+    say("| awaitable | trials | interrupted | overrun, ms | stall, ms | failed | SDK's fault |")
     say("|---|---|---|---|---|---|---|")
     for name in TRIALS:
         mine = [each for each in outcomes if each.trial == name]
@@ -71,20 +76,21 @@ def report(outcomes: Sequence[Outcome]) -> bool:
             f"{latest.late_s * 1000:+.0f}",
             f"{latest.stalled_s * 1000:.0f}",
             len(bad),
-            sum(_is_the_sdks(each) for each in bad),
+            sum(_is_fault_of_the_sdk(each) for each in bad),
         )
         say(f"| {' | '.join(map(str, cells))} |")
     bad = [each for each in outcomes if each.late_s > ALLOWED_S or each.fault]
-    guilty = [each for each in bad if _is_the_sdks(each)]
+    guilty = [each for each in bad if _is_fault_of_the_sdk(each)]
     for each in guilty:
-        say(f"THE SDK'S: {each}")
-    say(f"{len(bad)} of {len(outcomes)} too late or wrong, {len(guilty)} of them by the SDK.")
-    say("latest: behind the call's timeout. loop's own: how late the timers of the same loop were")
-    say("during that call, for want of a processor. the SDK's: too late even without that.")
+        say(f"FAILED BECAUSE OF THE SDK: {each}")
+    say(f"{len(bad)} of {len(outcomes)} calls failed, {len(guilty)} of them because of the SDK.")
+    say("overrun: the longest time by which a call exceeded its timeout.")
+    say("stall: how long the event loop was stalled during that call, as on a busy machine.")
+    say("SDK's fault: calls that raised unexpectedly, or were late even without the stall.")
     return not bad
 
 
-def _is_the_sdks(outcome: Outcome) -> bool:
+def _is_fault_of_the_sdk(outcome: Outcome) -> bool:
     return bool(outcome.fault) or outcome.late_s > ALLOWED_S + outcome.stalled_s
 
 
@@ -93,7 +99,7 @@ def main() -> int:
     parser.add_argument("--trials", type=int, default=100)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     arguments = parser.parse_args()
-    logging.getLogger("minikafka_client").setLevel(logging.ERROR)  # outages are the point here
+    logging.getLogger("minikafka_client").setLevel(logging.ERROR)  # Outages are expected.
     say(f"seed {arguments.seed}, {len(TRIALS)} awaitables")
     return 0 if report(asyncio.run(run(arguments.trials, arguments.seed))) else 1
 

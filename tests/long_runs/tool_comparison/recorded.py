@@ -1,4 +1,4 @@
-"""The answers of Apache Kafka 4.3.0 as a file, and what differs from them."""
+"""Stores the tools' output for Apache Kafka 4.3.0 in a file, and compares other output with it."""
 
 import gzip
 import json
@@ -6,7 +6,7 @@ from difflib import unified_diff
 from pathlib import Path
 
 from long_runs.tool_comparison.known import without_known
-from long_runs.tool_comparison.story import Answer
+from long_runs.tool_comparison.scenario import Answer
 
 FILE = Path(__file__).with_name("recorded.json.gz")
 
@@ -21,7 +21,7 @@ def read() -> list[Answer]:
 
 
 def differences(theirs: list[Answer], ours: list[Answer]) -> tuple[list[str], set[str]]:
-    """What to print of them, and the reasons why some lines were not compared."""
+    """Return the lines of a diff, and the reasons why some lines were not compared."""
     assert [each.command for each in theirs] == [each.command for each in ours]
     found: list[str] = []
     reasons: set[str] = set()

@@ -1,6 +1,6 @@
-"""The service of go/copier.go by confluent-kafka, in a group of KIP-848.
+"""The exactly-once copier of go/copier.go, written with confluent-kafka in a KIP-848 group.
 
-It handles errors as librdkafka's manual says and no further: one producer lasts the whole run.
+It handles errors only as librdkafka's manual prescribes, and never replaces its producer.
 """
 
 import sys
@@ -59,16 +59,18 @@ class Copier:
         for each in batch:
             self.producer.produce(self.output, each.value().upper(), partition=each.partition())
         following = {each.partition(): each.offset() + 1 for each in batch}
-        offsets = [TopicPartition(self.topic, *place) for place in following.items()]
+        offsets = [
+            TopicPartition(self.topic, *topic_partition) for topic_partition in following.items()
+        ]
         group = self.consumer.consumer_group_metadata()
         retried(self.producer.send_offsets_to_transaction, offsets, group)
 
     def abort(self, batch: list[Message]) -> None:
-        """Give the transaction up and read its input again."""
+        """Abort the transaction, and seek back to read its input again."""
         retried(self.producer.abort_transaction)
         first = {each.partition(): each.offset() for each in reversed(batch)}
-        for place in first.items():
-            self.consumer.seek(TopicPartition(self.topic, *place))
+        for topic_partition in first.items():
+            self.consumer.seek(TopicPartition(self.topic, *topic_partition))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What happens to a cluster, and what the tools say of it meanwhile."""
+"""Takes a cluster through the scenario, and collects the output of Kafka's tools at each phase."""
 
 import json
 import shlex
@@ -13,6 +13,7 @@ from harness.java_programs import ToolHost
 
 from long_runs.tool_comparison import commands
 from long_runs.tool_comparison.plain import plain
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -33,15 +34,15 @@ _RECORDS = [Keyed(b"key-%d" % number, b"value") for number in range(30)]
 
 
 class Answer(NamedTuple):
-    """What came of one command."""
+    """The normalized output of one command."""
 
     command: str
     tool: str
     lines: list[str]
 
 
-class Story:
-    """The answers of one cluster, in the order of the story."""
+class Scenario:
+    """Runs the scenario on one cluster, and collects the output of each command in `answers`."""
 
     def __init__(self, cluster: RunningCluster, tools: ToolHost, directory: Path) -> None:
         self._cluster = cluster
@@ -51,8 +52,8 @@ class Story:
         for name, document in commands.DOCUMENTS.items():
             self._path(name).write_text(json.dumps(document))
 
-    def tell(self) -> None:
-        """All of it."""
+    def run_scenario(self) -> None:
+        """Run all phases of the scenario."""
         cluster = self._cluster
         cluster.create_topic("led", assignment=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
         cluster.create_topic("thin", assignment=[[1, 2]])
@@ -91,23 +92,23 @@ class Story:
         self._cluster.until(f"{topic} at {replicas}", there)
 
     def _commit(self, group: str) -> None:
-        """As a consumer without a group's protocol does."""
-        places = [
+        """Commit offsets without joining the group, as a consumer with manual assignment does."""
+        partitions = [
             OffsetCommitRequestPartition(partition_index=index, committed_offset=2)
             for index in range(3)
         ]
-        topic = OffsetCommitRequestTopic(name="led", partitions=places)
+        topic = OffsetCommitRequestTopic(name="led", partitions=partitions)
 
         def committed() -> bool:
             request = OffsetCommitRequest(
                 group_id=group, generation_id_or_member_epoch=-1, topics=[topic]
             )
             answer = self._cluster.ask(request, 8, among=[self._cluster.coordinator(group)])
-            return all(each.error_code == 0 for each in answer.topics[0].partitions)
+            return all(each.error_code == ErrorCode.NONE for each in answer.topics[0].partitions)
 
         self._cluster.until("a commit", committed)
 
-    # -- one command ------------------------------------------------------------------------------
+    # -- running commands
 
     def _ask(self, part: str) -> None:
         for line in part.strip().splitlines():
@@ -120,10 +121,13 @@ class Story:
             lines = plain(tool, printed, self._cluster, own_words=bool(own_words))
             shown = " ".join(command.split())
             self.answers.append(Answer(shown, tool, [*lines, f"exit code {status}"]))
-            self._until_known()
+            self._wait_for_metadata_to_propagate()
 
-    def _until_known(self) -> None:
-        """Until every node knows what the last command has changed: it knows what came later."""
+    def _wait_for_metadata_to_propagate(self) -> None:
+        """Wait until every node has applied the changes of the last command.
+
+        This writes a later change to the metadata log, and waits until every node shows that one.
+        """
         number = str(_LEAST + len(self.answers))
         config = AlterableConfig(name=_KEY, config_operation=0, value=number)
         alter = AlterConfigsResource(resource_type=_GROUP, resource_name=_BARRIER, configs=[config])
@@ -133,7 +137,7 @@ class Story:
 
         def altered() -> bool:
             answer = self._cluster.ask(IncrementalAlterConfigsRequest(resources=[alter]), 1)
-            return bool(answer.responses[0].error_code == 0)
+            return bool(answer.responses[0].error_code == ErrorCode.NONE)
 
         def known() -> bool:
             for node in self._cluster.living():
@@ -144,7 +148,7 @@ class Story:
             return True
 
         self._cluster.until("a change", altered)
-        self._cluster.until("all to know of it", known)
+        self._cluster.until("all nodes to apply the change", known)
 
     def _addressed(self, tool: str, arguments: list[str]) -> list[str]:
         asked = self._cluster[1]
@@ -154,7 +158,7 @@ class Story:
             "@node": [str(asked.properties_file)],
         }
         if not {"@broker", "@controller"} & set(arguments):
-            # kafka-cluster has its options behind the word for what it shall do.
+            # kafka-cluster expects its options after the subcommand.
             arguments.insert(tool == "kafka-cluster", "@broker")
         words: list[str] = []
         for each in arguments:
@@ -166,12 +170,12 @@ class Story:
         return self._directory / f"{name}.json"
 
 
-def tell(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
-    """The story of a new cluster of three, whose brokers sweep no logs meanwhile."""
+def run_scenario(software: Software, directory: Path, tools: ToolHost) -> list[Answer]:
+    """Run the scenario on a new three-node cluster, in which retention does not run meanwhile."""
     directory.mkdir()
     settings = {"log.retention.check.interval.ms": "3600000"}
     with RunningCluster(directory, settings=settings, software=software, first_id=1) as cluster:
-        story = Story(cluster, tools, directory)
-        story.tell()
+        scenario = Scenario(cluster, tools, directory)
+        scenario.run_scenario()
         cluster.assert_alive()
-    return story.answers
+    return scenario.answers

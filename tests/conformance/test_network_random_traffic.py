@@ -1,7 +1,8 @@
-"""Everything at once, seeded: nothing is leaked, nobody is left, no callback of the loop fails."""
+"""Under random client and handler behaviour, the server leaks nothing and no callback fails."""
 
 import asyncio
 import contextlib
+import gc
 import struct
 from pathlib import Path
 from random import Random
@@ -27,7 +28,7 @@ MIB = 1 << 20
 
 
 class Chaos:
-    """Answers at once, later, with regions, or not at all; closes; fails."""
+    """A handler that randomly responds now or later, sends file regions, closes or raises."""
 
     def __init__(self, file: LocalFile, seed: int) -> None:
         self.file = file
@@ -64,7 +65,7 @@ class Chaos:
 
 
 async def storm(port: int, seed: int, rounds: int) -> None:
-    """A client of bad manners."""
+    """Act as a misbehaving client that sends bad frames, stops reading and resets connections."""
     random = Random(seed)
     for _ in range(rounds):
         with contextlib.suppress(OSError, TimeoutError, AssertionError):
@@ -89,7 +90,7 @@ async def storm(port: int, seed: int, rounds: int) -> None:
 @needs_proc
 @pytest.mark.parametrize("loop_name", list(LOOPS))
 @pytest.mark.parametrize("send_path", ["write", "sendfile", "auto"])
-def test_a_storm_leaves_nothing_behind(
+def test_random_traffic_leaks_nothing(
     loop_name: str, send_path: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level("CRITICAL", "minikafka.network")
@@ -103,16 +104,19 @@ def test_a_storm_leaves_nothing_behind(
         chaos = Chaos(file, 7)
         limits = {"request_max_bytes": MIB + 2, "queued_max_bytes": 3 * MIB, "idle_ms": 2_000}
         async with serving(chaos, send_path=send_path, **limits) as (server, port):
+            gc.collect()  # Otherwise garbage of earlier tests could close descriptors meanwhile.
             before = descriptors()
             async with asyncio.TaskGroup() as group:
                 for seed in range(20):
                     group.create_task(storm(port, seed, 12))
-            await eventually(lambda: not server.connections)
+            # The server may still be accepting and closing the clients' last connections.
+            await eventually(
+                lambda: (len(server.connections), file.is_pinned, descriptors()),
+                lambda found: found == (0, False, before),
+            )
             assert not chaos.parked
             assert chaos.lost_count > 0
-            assert not file.is_pinned
             assert server.memory.held_bytes == 0
-            assert descriptors() == before
         assert not failures
 
     run(loop_name, main())

@@ -1,12 +1,11 @@
-"""Fetches that wait, over a real socket: who wakes them, how fast, and with what.
+"""Tests delayed fetches on a real socket: which events complete them, and how quickly.
 
-Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka), but for those
-that say so.
+Every test here also passes against Apache Kafka (MINIKAFKA_INTEROP_TARGET=kafka).
 """
 
+import select
 import statistics
 import time
-import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -15,6 +14,7 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, batch_of_size, fetch_request, records_of
 from harness.waiting import wait_until
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -29,29 +29,24 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 
 LONG_MS = 60_000
 VERSIONS = [4, 12, 13, 18]
-GONE = {3, 100}  # Kafka names a topic that went while it was watched by 3, also in versions of ids
+# Kafka may report the first even when the fetch names the topic by id.
+GONE = {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID}
 TOPIC_RESOURCE = 2
 
 
 @pytest.fixture
-def peer(shared_broker: RunningBroker) -> Iterator[Peer]:
-    """The one that acts."""
-    with Peer(shared_broker.host, shared_broker.port) as connected:
-        yield connected
-
-
-@pytest.fixture
 def waiter(shared_broker: RunningBroker) -> Iterator[Peer]:
-    """The one that waits."""
+    """A second connection, for the fetch that waits."""
     with Peer(shared_broker.host, shared_broker.port) as connected:
         yield connected
 
 
 @pytest.fixture
-def make_topic(peer: Peer) -> Callable[..., Topic]:
+def make_topic(make_topic: Callable[..., Topic]) -> Callable[..., Topic]:
+    """Extends the shared fixture: each partition of the new topic has one record."""
+
     def make(partitions: int = 1, **configs: str) -> Topic:
-        named = {key.replace("_", "."): value for key, value in configs.items()}
-        topic = Topic.create(peer, f"waiting-{uuid.uuid4()}", partitions, named)
+        topic = make_topic(partitions, **configs)
         for index in range(partitions):
             topic.produce(batch_of(b"first"), partition=index)
         return topic
@@ -60,14 +55,31 @@ def make_topic(peer: Peer) -> Callable[..., Topic]:
 
 
 def park(waiter: Peer, request: FetchRequest, version: int) -> None:
-    """Send it and make sure that it waits: what is asked behind it is not answered before it."""
+    """Send a fetch and check that the broker neither responds nor disconnects for 50 ms."""
     waiter.send(request, version)
-    waiter.socket.settimeout(0.05)
-    try:
-        assert not waiter.socket.recv(1), "it did not wait"
-        raise AssertionError("the connection was closed")
-    except TimeoutError:
-        waiter.socket.settimeout(10)
+    assert not select.select([waiter.socket], [], [], 0.05)[0], "the fetch did not wait"
+
+
+def fetch_during(
+    action: Callable[[Topic], object], make_topic: Callable[..., Topic], waiter: Peer, offset: int
+) -> tuple[Any, bool]:
+    """Run `action` while a fetch waits for more bytes than will arrive.
+
+    Return the response, and whether it took the full wait. If the machine is so busy that the wait
+    ends before the action does, try again with a longer wait.
+    """
+    for wait_s in (0.3, 3, 30):
+        topic = make_topic()
+        wanted = topic.fetch_topic({0: offset})
+        started = time.perf_counter()
+        waiter.send(fetch_request(wanted, min_bytes=5000, max_wait_ms=int(wait_s * 1000)), 12)
+        select.select([waiter.socket], [], [], 0.05)
+        action(topic)
+        is_in_time = time.perf_counter() - started < wait_s - 0.01
+        response = waiter.receive()
+        if is_in_time:
+            return response, time.perf_counter() - started >= wait_s - 0.01
+    raise AssertionError("the action took longer than the longest wait")
 
 
 def codes(response: Any) -> dict[int, int]:
@@ -87,23 +99,29 @@ def test_a_produce_wakes_a_fetch(
     response = waiter.receive()
     found = {p.partition_index: p for p in response.responses[0].partitions}
     assert [record.value for record in records_of(found[1].records)] == [b"second"]
-    assert (found[0].error_code, len(found[0].records)) == (0, 0)
+    assert (found[0].error_code, len(found[0].records)) == (ErrorCode.NONE, 0)
 
 
-def test_it_is_woken_within_milliseconds(make_topic: Callable[..., Topic], waiter: Peer) -> None:
-    topic = make_topic()
-    waits_ms = []
-    for offset in range(1, 21):
-        request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=LONG_MS)
-        waiter.send(request, 12)
-        topic.produce(batch_of(b"x"))
-        produced = time.perf_counter()
-        assert len(waiter.receive().responses[0].partitions[0].records) == len(batch_of(b"x"))
-        waits_ms.append((time.perf_counter() - produced) * 1000)
-    assert statistics.median(waits_ms) < 5, waits_ms
+def test_waiting_fetch_completes_within_milliseconds_of_a_produce(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
+    def median_wait_ms() -> float:
+        topic = make_topic()
+        waits_ms = []
+        for offset in range(1, 21):
+            request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=LONG_MS)
+            waiter.send(request, 12)
+            topic.produce(batch_of(b"x"))
+            produced = time.perf_counter()
+            assert len(waiter.receive().responses[0].partitions[0].records) == len(batch_of(b"x"))
+            waits_ms.append((time.perf_counter() - produced) * 1000)
+        return statistics.median(waits_ms)
+
+    # A busy machine can slow down any one round.
+    wait_until(median_wait_ms, lambda median: median < 5)
 
 
-def test_a_session_that_waits_is_told_only_what_changed(
+def test_waiting_incremental_fetch_returns_only_changed_partitions(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic(3)
@@ -118,10 +136,12 @@ def test_a_session_that_waits_is_told_only_what_changed(
         )
         park(waiter, request, 12)
         topic.produce(batch_of(b"second"), partition=index)
-        assert codes(waiter.receive()) == {index: 0}
+        assert codes(waiter.receive()) == {index: ErrorCode.NONE}
 
 
-def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Peer) -> None:
+def test_fetch_keeps_waiting_until_min_bytes_is_reached(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
     topic = make_topic()
     request = fetch_request(topic.fetch_topic({0: 1}), min_bytes=500, max_wait_ms=LONG_MS)
     park(waiter, request, 12)
@@ -132,20 +152,20 @@ def test_too_little_goes_on_waiting(make_topic: Callable[..., Topic], waiter: Pe
     assert len(partition.records) == 600
 
 
-def test_at_the_deadline_there_is_what_there_is(
+def test_fetch_returns_the_available_records_at_its_timeout(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
-    topic = make_topic()
-    request = fetch_request(topic.fetch_topic({0: 1}), min_bytes=500, max_wait_ms=200)
-    started = time.perf_counter()
-    waiter.send(request, 12)
-    topic.produce(batch_of_size(200))
-    (partition,) = waiter.receive().responses[0].partitions
-    assert time.perf_counter() - started >= 0.19
+    response, has_waited = fetch_during(
+        lambda topic: topic.produce(batch_of_size(200)), make_topic, waiter, offset=1
+    )
+    (partition,) = response.responses[0].partitions
+    assert has_waited
     assert (len(partition.records), partition.high_watermark) == (200, 2)
 
 
-def test_what_is_asked_behind_it_waits(make_topic: Callable[..., Topic], waiter: Peer) -> None:
+def test_request_behind_a_waiting_fetch_also_waits(
+    make_topic: Callable[..., Topic], waiter: Peer
+) -> None:
     topic = make_topic()
     waiter.send(fetch_request(topic.fetch_topic({0: 1}), max_wait_ms=200), 12)
     waiter.send(fetch_request(topic.fetch_topic({0: 0})), 12)
@@ -153,21 +173,21 @@ def test_what_is_asked_behind_it_waits(make_topic: Callable[..., Topic], waiter:
     assert sizes[0] == 0 < sizes[1]
 
 
-def test_a_connection_that_goes_takes_its_fetch_along(
+def test_closing_connections_with_waiting_fetches_is_harmless(
     make_topic: Callable[..., Topic], shared_broker: RunningBroker
 ) -> None:
     topic = make_topic()
     for _ in range(50):
         with Peer(shared_broker.host, shared_broker.port) as gone:
             gone.send(fetch_request(topic.fetch_topic({0: 1}), max_wait_ms=LONG_MS), 12)
-    assert topic.produce(batch_of(b"x")).error_code == 0
+    assert topic.produce(batch_of(b"x")).error_code == ErrorCode.NONE
 
 
-# --- topics that go while somebody waits or watches
+# --- topics that are deleted during a fetch or a session
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_deleting_the_topic_answers_at_once(
+def test_deleting_the_topic_completes_a_waiting_fetch(
     make_topic: Callable[..., Topic], waiter: Peer, version: int
 ) -> None:
     topic, other = make_topic(), make_topic()
@@ -190,7 +210,7 @@ def test_deleting_the_topic_answers_at_once(
 
 
 @pytest.mark.parametrize("version", [12, 13, 18])
-def test_a_session_lives_through_deletion_and_creation(
+def test_session_survives_topic_deletion_and_recreation(
     make_topic: Callable[..., Topic], waiter: Peer, version: int
 ) -> None:
     topic, other = make_topic(), make_topic()
@@ -200,14 +220,15 @@ def test_a_session_lives_through_deletion_and_creation(
     park(waiter, fetch_request(session_epoch=1, **incremental), version)
     topic.peer.delete_topic(topic.name)
     assert codes(waiter.receive())[0] in GONE
-    # Told again, but beside a partition that is fine it waits.
+    # The error is repeated, but only after the wait, because the other partition is fine.
     brief = {"session_id": session_id, "max_wait_ms": 50}
     assert codes(waiter.call(fetch_request(session_epoch=2, **brief), version))[0] in GONE
     again = Topic.create(topic.peer, topic.name)
     again.produce(batch_of(b"anew"))
     found = codes(waiter.call(fetch_request(session_epoch=3, **brief), version))
-    # By name it is there again; by id it never comes back (103: Kafka remembers the name).
-    assert found == {0: 0} or found[0] in GONE | {103}
+    # By name, the new topic is found. The old id never returns, and Kafka may report
+    # INCONSISTENT_TOPIC_ID.
+    assert found == {0: ErrorCode.NONE} or found[0] in GONE | {ErrorCode.INCONSISTENT_TOPIC_ID}
     forgotten = [topic.forgotten(0, version=version)] if version >= 13 else []
     request = fetch_request(
         again.fetch_topic({0: 0}, version),
@@ -219,7 +240,7 @@ def test_a_session_lives_through_deletion_and_creation(
     assert [r.value for r in records_of(answered.partitions[0].records)] == [b"anew"]
 
 
-def test_a_topic_created_anew_wakes_who_fetches_it_by_name(
+def test_recreated_topic_wakes_a_fetch_by_name(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic()
@@ -228,7 +249,7 @@ def test_a_topic_created_anew_wakes_who_fetches_it_by_name(
     ).session_id
     topic.peer.delete_topic(topic.name)
     again = Topic.create(topic.peer, topic.name)
-    # The new partition is empty; the session stands at 0 and has not been told so.
+    # This fetch tells the session that the new partition is empty.
     park_or_news = fetch_request(session_id=session_id, session_epoch=1, max_wait_ms=300)
     waiter.call(park_or_news, 12)
     park(waiter, fetch_request(session_id=session_id, session_epoch=2, max_wait_ms=LONG_MS), 12)
@@ -242,9 +263,9 @@ def test_a_deleted_topic_can_be_created_again_and_written(make_topic: Callable[.
     old_id = topic.topic_id
     for life in range(3):
         topic.peer.delete_topic(topic.name)
-        assert topic.produce(batch_of(b"x")).error_code == 3
+        assert topic.produce(batch_of(b"x")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         topic.topic_id = old_id
-        assert topic.produce(batch_of(b"x"), 13).error_code == 100
+        assert topic.produce(batch_of(b"x"), 13).error_code == ErrorCode.UNKNOWN_TOPIC_ID
         topic = Topic.create(topic.peer, topic.name)
         assert topic.produce(batch_of(b"%d" % life), 12).base_offset == 0
         assert topic.produce(batch_of(b"%d" % life), 13).base_offset == 1
@@ -258,20 +279,17 @@ def delete_records(topic: Topic, offset: int) -> None:
     partition = DeleteRecordsPartition(partition_index=0, offset=offset)
     wanted = DeleteRecordsTopic(name=topic.name, partitions=[partition])
     response = topic.peer.call(DeleteRecordsRequest(topics=[wanted], timeout_ms=5000), 2)
-    assert response.topics[0].partitions[0].error_code == 0
+    assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
 
 
-def test_deleting_what_a_fetch_waits_behind_is_out_of_range(
+def test_deleting_records_under_a_waiting_fetch_is_out_of_range(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
-    topic = make_topic()
-    request = fetch_request(topic.fetch_topic({0: 0}), min_bytes=5000, max_wait_ms=300)
-    park(waiter, request, 12)
-    delete_records(topic, 1)
-    assert codes(waiter.receive()) == {0: 1}
+    response, _ = fetch_during(lambda topic: delete_records(topic, 1), make_topic, waiter, offset=0)
+    assert codes(response) == {0: ErrorCode.OFFSET_OUT_OF_RANGE}
 
 
-def test_a_session_is_told_the_new_log_start(
+def test_session_reports_the_new_log_start_offset(
     make_topic: Callable[..., Topic], waiter: Peer
 ) -> None:
     topic = make_topic()
@@ -286,13 +304,13 @@ def test_a_session_is_told_the_new_log_start(
     assert waiter.call(fetch_request(session_id=session_id, session_epoch=3), 12).responses == []
 
 
-def test_produce_tells_the_new_log_start(make_topic: Callable[..., Topic]) -> None:
+def test_produce_reports_the_new_log_start_offset(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     delete_records(topic, 1)
     assert topic.produce(batch_of(b"x")).log_start_offset == 1
 
 
-# --- configs changed while it runs
+# --- dynamic config changes
 
 
 def configure(topic: Topic, key: str, value: str) -> None:
@@ -302,20 +320,20 @@ def configure(topic: Topic, key: str, value: str) -> None:
         configs=[AlterableConfig(name=key, config_operation=0, value=value)],
     )
     response = topic.peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-    assert response.responses[0].error_code == 0
+    assert response.responses[0].error_code == ErrorCode.NONE
 
 
-def test_a_new_limit_of_size_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_max_message_bytes_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     batch = batch_of_size(2000)
-    assert topic.produce(batch).error_code == 0
+    assert topic.produce(batch).error_code == ErrorCode.NONE
     configure(topic, "max.message.bytes", "1999")
-    wait_until(lambda: topic.produce(batch).error_code == 10)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.MESSAGE_TOO_LARGE)
     configure(topic, "max.message.bytes", "2000")
-    wait_until(lambda: topic.produce(batch).error_code == 0)
+    wait_until(lambda: topic.produce(batch).error_code == ErrorCode.NONE)
 
 
-def test_a_new_type_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_timestamp_type_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "message.timestamp.type", "LogAppendTime")
     wait_until(lambda: topic.produce(batch_of(b"x")).log_append_time_ms != -1)
@@ -334,15 +352,15 @@ def test_a_new_codec_takes_effect(make_topic: Callable[..., Topic]) -> None:
     wait_until(compressed)
 
 
-def test_a_new_window_of_timestamps_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_timestamp_bound_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     old = batch_of(b"x", timestamp=1)
-    assert topic.produce(old).error_code == 0
+    assert topic.produce(old).error_code == ErrorCode.NONE
     configure(topic, "message.timestamp.before.max.ms", "1000")
-    wait_until(lambda: topic.produce(old).error_code == 32)
+    wait_until(lambda: topic.produce(old).error_code == ErrorCode.INVALID_TIMESTAMP)
 
 
-def test_a_new_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
+def test_new_cleanup_policy_takes_effect(make_topic: Callable[..., Topic]) -> None:
     topic = make_topic()
     configure(topic, "cleanup.policy", "compact")
-    wait_until(lambda: topic.produce(batch_of(b"x")).error_code == 87)
+    wait_until(lambda: topic.produce(batch_of(b"x")).error_code == ErrorCode.INVALID_RECORD)

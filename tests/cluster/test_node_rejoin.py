@@ -1,19 +1,15 @@
-"""What a node finds when it comes back: a new disk, or other metadata."""
+"""Tests a node that rejoins with an empty disk, or after the metadata has changed."""
 
 import shutil
 from pathlib import Path
 
 from harness.cluster import RunningCluster
-from harness.cluster_node import Node
+from harness.cluster_client import wait_for_leaders_to_serve, wait_for_preferred_leaders
 from harness.peer import Topic, batch_of
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from minikafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-
-
-def knows_to_lead(cluster: RunningCluster, node: Node, topic: str) -> bool:
-    (described,) = cluster.metadata(topic, among=[node]).topics
-    return [partition.leader_id for partition in described.partitions] == [node.node_id]
 
 
 def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
@@ -21,12 +17,12 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
         cluster.create_topic("events", assignment=[[3, 2, 1]])
         cluster.create_topic("alone", assignment=[[3]])
         with cluster.leader("events").peer(30) as peer:
-            assert Topic(peer, "events").produce(batch_of(b"x")).error_code == 0
+            assert Topic(peer, "events").produce(batch_of(b"x")).error_code == ErrorCode.NONE
         with cluster.leader("alone").peer(30) as peer:
-            assert Topic(peer, "alone").produce(batch_of(b"x")).error_code == 0
+            assert Topic(peer, "alone").produce(batch_of(b"x")).error_code == ErrorCode.NONE
         wiped = cluster[3]
         wiped.kill()
-        cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
+        cluster.until("the failover", lambda: cluster.partition("events").leader_id == 2)
         shutil.rmtree(wiped.log_dir)
         wiped.format_for(cluster.cluster_id, None)
         cluster.start()
@@ -35,31 +31,32 @@ def test_a_wiped_broker_leads_again(tmp_path: Path) -> None:
             "no replica offline", lambda: not cluster.partition("events").offline_replicas
         )
         cluster.elect_preferred("events", 1)
-        cluster.until("its leadership", lambda: knows_to_lead(cluster, wiped, "events"))
+        wait_for_preferred_leaders(cluster, "events")
+        wait_for_leaders_to_serve(cluster, "events")
         with wiped.peer(30) as peer:
             assert Topic(peer, "events").produce(batch_of(b"y")).base_offset == 1
-            # What only it had is lost. With Apache Kafka the partition begins anew without a word,
-            # here when somebody asks for it.
-            places = TopicPartitions(topic="alone", partitions=[0])
+            # The records that only this node had are lost. Apache Kafka silently restarts the
+            # partition empty, whereas minikafka waits for an unclean election.
+            partitions = TopicPartitions(topic="alone", partitions=[0])
             request = ElectLeadersRequest(
-                election_type=1, topic_partitions=[places], timeout_ms=10_000
+                election_type=1, topic_partitions=[partitions], timeout_ms=10_000
             )
-            assert cluster.ask(request, 2).error_code == 0
-            cluster.until("the lone one", lambda: knows_to_lead(cluster, wiped, "alone"))
+            assert cluster.ask(request, 2).error_code == ErrorCode.NONE
+            wait_for_preferred_leaders(cluster, "alone")
+            wait_for_leaders_to_serve(cluster, "alone")
             assert Topic(peer, "alone").produce(batch_of(b"z")).base_offset == 0
 
 
-def test_a_topic_deleted_meanwhile_is_set_aside(tmp_path: Path) -> None:
-    """A node reads its replicas by the metadata of now, not of the time when it ended."""
+def test_topic_deleted_while_a_node_was_down_becomes_a_stray(tmp_path: Path) -> None:
+    """A restarted node checks its replicas against the current metadata, not its old copy."""
     with RunningCluster(tmp_path, first_id=1) as cluster:
         cluster.create_topic("events", assignment=[[3, 2]])
         late = cluster[3]
-        # Until it knows of the topic it has no directory that could be set aside.
-        cluster.until("its leadership", lambda: knows_to_lead(cluster, late, "events"))
         late.kill()
-        cluster.until("its end", lambda: cluster.partition("events").leader_id == 2)
+        cluster.until("the failover", lambda: cluster.partition("events").leader_id == 2)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name="events")], timeout_ms=30_000)
-        assert cluster.ask(request, 6).responses[0].error_code == 0
+        assert cluster.ask(request, 6).responses[0].error_code == ErrorCode.NONE
         cluster.start()
+        cluster.until("the renamed directory", lambda: any(late.log_dir.glob("events-0*-stray")))
         (left,) = late.log_dir.glob("events-0*")
         assert left.name.endswith("-stray")

@@ -1,27 +1,25 @@
-"""What is true of a group, from two sides: the broker asked on the wire, and kafka-consumer-groups.
+"""Queries the state of a consumer group, independently of its members.
 
-The wire is asked without any client library, the tool's tables are read as rows of named columns.
+Requests are sent to the broker without a client library. `rows` parses the tables that
+kafka-consumer-groups prints.
 """
 
 import struct
-import time
-from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-from harness.wire import AnswerError, Reader, Wire, request, string
+from harness.wire import Reader, Wire, request, retry_on_errors, string
+from minikafka.protocol.errors import ErrorCode
 
 OFFSET_FETCH = 9
 HEARTBEAT = 12
 DESCRIBE_GROUPS = 15
 
-_LOADING = 14  # COORDINATOR_LOAD_IN_PROGRESS
-_NOT_AVAILABLE = 15
-_NOT_COORDINATOR = 16
-_ILLEGAL_GENERATION = 22
-_REBALANCING = 27
+_COORDINATOR_NOT_READY = (
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_COORDINATOR,
+)
 _GENERATIONS = range(1, 200)
-
-Answer = TypeVar("Answer")
 
 
 class GroupMember(NamedTuple):
@@ -48,22 +46,9 @@ def _string(answer: Reader) -> str:
     return value
 
 
-def _when_loaded(question: Callable[[], Answer]) -> Answer:
-    """Ask again while the coordinator loads the group, as after a start."""
-    deadline = time.monotonic() + 30
-    while True:
-        try:
-            return question()
-        except AnswerError as error:
-            waits = error.code in (_LOADING, _NOT_AVAILABLE, _NOT_COORDINATOR)
-            if not waits or time.monotonic() > deadline:
-                raise
-        time.sleep(0.01)
-
-
 def describe(wire: Wire, group: str) -> Group:
-    """DescribeGroups v4."""
-    return _when_loaded(lambda: _describe(wire, group))
+    """Describe a group with DescribeGroups v4, retrying while its coordinator loads."""
+    return retry_on_errors(lambda: _describe(wire, group), _COORDINATOR_NOT_READY)
 
 
 def _describe(wire: Wire, group: str) -> Group:
@@ -85,8 +70,10 @@ def _describe(wire: Wire, group: str) -> Group:
 
 
 def committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int, int]:
-    """OffsetFetch v5: the committed offset of each partition, -1 where there is none."""
-    return _when_loaded(lambda: _committed(wire, group, topic, partitions))
+    """Return each partition's committed offset, or -1 if it has none (OffsetFetch v5)."""
+    return retry_on_errors(
+        lambda: _committed(wire, group, topic, partitions), _COORDINATOR_NOT_READY
+    )
 
 
 def _committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int, int]:
@@ -108,18 +95,20 @@ def _committed(wire: Wire, group: str, topic: str, partitions: int) -> dict[int,
 
 
 def generation(wire: Wire, group: str) -> int:
-    """The generation, which no answer shows: the one that a member's heartbeat may name."""
+    """Find the group's generation by trying heartbeats, because no admin API reports it."""
     member = describe(wire, group).members[0]
     for candidate in _GENERATIONS:
         code = _heartbeat(wire, group, candidate, member)
-        if code in (0, _REBALANCING):
+        if code in (ErrorCode.NONE, ErrorCode.REBALANCE_IN_PROGRESS):
             return candidate
-        assert code == _ILLEGAL_GENERATION, f"Heartbeat of {member} answers {code}"
+        assert code == ErrorCode.ILLEGAL_GENERATION, (
+            f"the heartbeat of {member} returned error {code}"
+        )
     raise AssertionError(f"{group} is in none of the generations {_GENERATIONS}")
 
 
 def _heartbeat(wire: Wire, group: str, candidate: int, member: GroupMember) -> int:
-    """Heartbeat v3 in a member's name; its error code."""
+    """Send Heartbeat v3 on behalf of a member, and return the error code."""
     instance = struct.pack(">h", -1) if member.instance is None else string(member.instance)
     body = string(group) + struct.pack(">i", candidate) + string(member.member_id) + instance
     answer = wire.ask(request(HEARTBEAT, 3, body))
@@ -128,11 +117,11 @@ def _heartbeat(wire: Wire, group: str, candidate: int, member: GroupMember) -> i
 
 
 def rows(printed: str) -> list[dict[str, str]]:
-    """A table of kafka-consumer-groups: for each row, column to value."""
+    """Parse a table of kafka-consumer-groups into one dict per row, keyed by column name."""
     lines = [line.replace("COORDINATOR (ID)", "COORDINATOR") for line in printed.splitlines()]
     heads = [number for number, line in enumerate(lines) if line.startswith("GROUP ")]
     assert len(heads) == 1, printed
     columns = lines[heads[0]].split()
-    # A broker's id follows its address in the same cell.
+    # The broker's id follows its address in the same cell.
     values = [line.replace(" (0)", "").split() for line in lines[heads[0] + 1 :] if line.strip()]
     return [dict(zip(columns, row, strict=False)) for row in values]

@@ -1,9 +1,8 @@
-"""A storm of bad requests over pipelined connections, and the judgement of every answer.
+"""Sends random and malformed requests over pipelined connections, and validates every response.
 
-Each request gets a correlation id of its own, so an answer tells which request it belongs to. The
-broker may answer, in the right shape and order, or close the connection. What was sent behind a
-request that closed its connection is sent again on the next one. A well-formed request must be
-answered.
+Each request has a unique correlation id. The broker may either send a well-formed response in the
+right order, or close the connection. It must respond to a well-formed request. Requests that were
+pipelined after one that closed the connection are sent again on a new connection.
 """
 
 import contextlib
@@ -22,7 +21,7 @@ from harness.peer import Peer, framed
 from harness.wire import API_VERSIONS, AnswerError
 
 from long_runs.robustness.mutation import Mutator
-from long_runs.robustness.values import Imagination
+from long_runs.robustness.values import RequestGenerator
 from minikafka.protocol.apis import (
     ApiKey,
     request_class,
@@ -42,56 +41,58 @@ from minikafka.protocol.schema import fields_of
 from minikafka.protocol.types import Struct
 
 VECTORS = Path(__file__).parents[2] / "conformance" / "vectors" / "kafka-4.3.jsonl.gz"
-VOLLEY = 16
+PIPELINE_DEPTH = 16
 SILENCE_S = 2.0
 SENTINEL = -77
 TOPICS = 4
 PARTITIONS_MAX = 200
 BAD_PREFIX_SHARE = 0.04
-SOUND_SHARE = 0.35
-# Kafka closes the connection over an enumeration's value that it does not know.
+WELL_FORMED_SHARE = 0.35
+# For these APIs, Kafka closes the connection if an enum field has an unknown value.
 MAY_CLOSE = (ApiKey.DESCRIBE_ACLS, ApiKey.CREATE_ACLS, ApiKey.DELETE_ACLS)
 
 
-class Shot:
-    """One request to be sent: its payload without the size prefix, and whether it is sound."""
+class FuzzRequest:
+    """A request to send. `data` holds its bytes without the size prefix."""
 
-    __slots__ = ("correlation_id", "data", "is_sound", "tries")
+    __slots__ = ("correlation_id", "data", "is_well_formed", "tries")
 
-    def __init__(self, data: bytes, correlation_id: int, *, is_sound: bool) -> None:
+    def __init__(self, data: bytes, correlation_id: int, *, is_well_formed: bool) -> None:
         stamped = bytearray(data)
         if len(stamped) >= 8:
             struct.pack_into(">i", stamped, 4, correlation_id)
         self.data = bytes(stamped)
         self.correlation_id = correlation_id
-        self.is_sound = is_sound
+        self.is_well_formed = is_well_formed
         self.tries = 0
 
     @property
     def api(self) -> tuple[int, int]:
-        """(key, version) as the bytes say it."""
+        """The API key and version in the request's bytes."""
         key, version = struct.unpack_from(">hh", self.data.ljust(4, b"\0"))
         return key, version
 
     @property
     def may_go_unanswered(self) -> bool:
-        """Produce with acks=0."""
+        """Whether this is a Produce request, which gets no response if it has acks=0."""
         return self.api[0] == ApiKey.PRODUCE
 
     @property
     def must_be_answered(self) -> bool:
-        return self.is_sound and not self.may_go_unanswered and self.api[0] not in MAY_CLOSE
+        return self.is_well_formed and not self.may_go_unanswered and self.api[0] not in MAY_CLOSE
 
     def __str__(self) -> str:
-        return f"{self.api} {'sound' if self.is_sound else 'damaged'} {self.data.hex()}"
+        return (
+            f"{self.api} {'well-formed' if self.is_well_formed else 'corrupted'} {self.data.hex()}"
+        )
 
 
 class BadAnswerError(AssertionError):
-    """The broker answered what no client could make sense of, or closed where it must answer."""
+    """The broker sent an invalid response, or closed a connection when it had to respond."""
 
 
-class Storm:
-    """Sends shots to one broker and counts what became of them (`outcomes`)."""
+class Fuzzer:
+    """Sends generated requests to one broker, and counts the results in `outcomes`."""
 
     def __init__(self, broker: RunningBroker, seed: int) -> None:
         self.broker = broker
@@ -104,14 +105,16 @@ class Storm:
         self._peer: Peer | None = None
         with Peer(broker.host, broker.port) as peer:
             self.served = peer.api_versions()
-        self._imagination = Imagination(self.source, self._topics)
+        self._generator = RequestGenerator(self.source, self._topics)
         self._vectors = list(self._vector_payloads())
         self._mutator = Mutator(self.source, self._vectors)
 
-    # --- what to send
+    # --- generating requests
 
     def _vector_payloads(self) -> Iterator[bytes]:
-        """Requests as Kafka's own serialisers wrote them, of all APIs that are served."""
+        """Yield the requests that Kafka's own serializers wrote, for all APIs that the broker
+        serves.
+        """
         with gzip.open(VECTORS, "rt") as lines:
             for line in lines:
                 vector = json.loads(line)
@@ -119,50 +122,54 @@ class Storm:
                     key, version = vector["apiKey"], vector["version"]
                     yield _header(key, version) + bytes.fromhex(vector["hex"])
 
-    def _sound(self) -> bytes:
+    def _well_formed_payload(self) -> bytes:
         key = ApiKey(self.source.choice(sorted(self.served)))
         low, high = self.served[key]
         version = self.source.randint(max(low, valid_versions(key)[0]), high)
-        return _header(key, version) + encode(self._imagination.request(key, version), version)
+        return _header(key, version) + encode(self._generator.request(key, version), version)
 
-    def _shot(self) -> Shot:
+    def _next_request(self) -> FuzzRequest:
         self._correlation_id += 1
         lot = self.source.random()
-        if lot < SOUND_SHARE:
-            return Shot(self._sound(), self._correlation_id, is_sound=True)
-        payload = self._sound() if lot < 0.7 else self.source.choice(self._vectors)
-        shot = Shot(self._mutator.damaged(payload), self._correlation_id, is_sound=False)
-        return shot if not _is_costly(shot) else self._shot()
+        if lot < WELL_FORMED_SHARE:
+            return FuzzRequest(
+                self._well_formed_payload(), self._correlation_id, is_well_formed=True
+            )
+        payload = self._well_formed_payload() if lot < 0.7 else self.source.choice(self._vectors)
+        shot = FuzzRequest(
+            self._mutator.damaged(payload), self._correlation_id, is_well_formed=False
+        )
+        return shot if not _is_costly(shot) else self._next_request()
 
     # --- sending
 
     def run(self, count: int) -> None:
-        """Send `count` requests and judge what comes back. Raises BadAnswerError."""
-        waiting: list[Shot] = []
+        """Send `count` requests and validate the responses. Raises BadAnswerError."""
+        waiting: list[FuzzRequest] = []
         while count > 0 or waiting:
             if count > 0 and self.source.random() < BAD_PREFIX_SHARE:
-                self._bad_prefix(self._shot().data)
+                self._bad_prefix(self._next_request().data)
                 count -= 1
-            while count > 0 and len(waiting) < VOLLEY:
-                waiting.append(self._shot())
+            while count > 0 and len(waiting) < PIPELINE_DEPTH:
+                waiting.append(self._next_request())
                 count -= 1
-            waiting = self._volley(waiting)
+            waiting = self._send_pipelined(waiting)
 
     def renew_topics(self) -> None:
-        """Delete every topic there is and make fresh ones to aim at."""
+        """Delete all topics, and create new ones for the requests to refer to."""
         self.delete_topics()
         self._topics.clear()
         with Peer(self.broker.host, self.broker.port) as peer:
             for number in range(TOPICS):
                 name = f"storm-{number}"
                 configs = {"cleanup.policy": "compact"} if number == 1 else {}
-                # Somebody's Metadata request may have created it.
+                # One of the generated Metadata requests may have created the topic already.
                 with contextlib.suppress(AnswerError):
                     peer.create_topic(name, 3, configs)
                 self._topics.append((name, peer.describe_topic(name).topic_id))
 
     def delete_topics(self) -> int:
-        """Delete whatever was created; how many topics that were."""
+        """Delete all topics and return their number."""
         with Peer(self.broker.host, self.broker.port) as peer:
             listed = peer.call(MetadataRequest(topics=None), 4).topics
             names = [topic.name for topic in listed if topic.name is not None]
@@ -185,7 +192,9 @@ class Storm:
         self._drop_connection()
 
     def _bad_prefix(self, payload: bytes) -> None:
-        """A size that is not the payload's; the broker closes now or when our half is closed."""
+        """Send a frame with a wrong size prefix. The broker must close no later than the client
+        does.
+        """
         size = self.source.choice(
             (0, -1, 2**31 - 1, -(2**31), len(payload) - 1, len(payload) + 1, 1, 9, 104_857_601)
         )
@@ -199,10 +208,12 @@ class Storm:
             except ConnectionError:
                 pass
             except TimeoutError as error:
-                raise BadAnswerError(f"size {size}: the connection stays open") from error
+                raise BadAnswerError(
+                    f"the connection stayed open after size prefix {size}"
+                ) from error
 
-    def _volley(self, shots: list[Shot]) -> list[Shot]:
-        """Send all, and a last one that shows the end; returns those to be sent again."""
+    def _send_pipelined(self, shots: list[FuzzRequest]) -> list[FuzzRequest]:
+        """Send the requests followed by a sentinel, and return those that must be sent again."""
         peer = self._connection()
         sentinel = framed(ApiVersionsRequest(), 0, correlation_id=SENTINEL)
         frames = [struct.pack(">i", len(shot.data)) + shot.data for shot in shots]
@@ -218,62 +229,70 @@ class Storm:
                 left = self._match(left, correlation_id, answer)
         except TimeoutError:
             self._drop_connection()
-            self._still_there()
+            self._assert_broker_responds()
             self.outcomes["waits"] += 1
             return left[1:]
         except ConnectionError:
             self._drop_connection()
             return self._closed(left)
 
-    def _passed_over(self, shots: list[Shot]) -> None:
+    def _passed_over(self, shots: list[FuzzRequest]) -> None:
         for shot in shots:
             if not shot.may_go_unanswered:
-                raise BadAnswerError(f"never answered: {shot}")
+                raise BadAnswerError(f"the broker skipped the response to {shot}")
             self.outcomes["unanswered"] += 1
 
-    def _match(self, left: list[Shot], correlation_id: int, answer: bytes) -> list[Shot]:
-        """Judge the answer; what is left to be answered."""
+    def _match(
+        self, left: list[FuzzRequest], correlation_id: int, answer: bytes
+    ) -> list[FuzzRequest]:
+        """Validate a response, and return the requests that still await theirs."""
         for position, shot in enumerate(left):
             if shot.correlation_id == correlation_id:
                 self._passed_over(left[:position])
-                self._judge(shot, answer)
+                self._validate(shot, answer)
                 return left[position + 1 :]
-        raise BadAnswerError(f"an answer to nothing we sent: {answer.hex()}")
+        raise BadAnswerError(f"a response has an unknown correlation id: {answer.hex()}")
 
-    def _closed(self, left: list[Shot]) -> list[Shot]:
-        """The first one that was not answered is to blame, or the answers before it were lost."""
+    def _closed(self, left: list[FuzzRequest]) -> list[FuzzRequest]:
+        """Handle a closed connection, and return the requests that must be sent again.
+
+        Either the first unanswered request caused the close, or its response was lost with the
+        connection.
+        """
         if not left:
             return []
         blamed, rest = left[0], left[1:]
         if blamed.must_be_answered:
             blamed.tries += 1
             if blamed.tries > 3:
-                raise BadAnswerError(f"closed by a well-formed request: {blamed}")
+                raise BadAnswerError(f"a well-formed request closed the connection: {blamed}")
             if blamed.tries > 1:
-                self._volley_alone(blamed)
+                self._send_alone(blamed)
                 return rest
             return left
         self.outcomes["closed"] += 1
         return rest
 
-    def _volley_alone(self, shot: Shot) -> None:
-        for again in self._volley([shot]):
-            self._volley_alone(again)
+    def _send_alone(self, shot: FuzzRequest) -> None:
+        for again in self._send_pipelined([shot]):
+            self._send_alone(again)
 
-    def _still_there(self) -> None:
+    def _assert_broker_responds(self) -> None:
         with Peer(self.broker.host, self.broker.port) as peer:
             peer.api_versions()
 
-    # --- judging
+    # --- validating responses
 
-    def _judge(self, shot: Shot, answer: bytes) -> None:
+    def _validate(self, shot: FuzzRequest, answer: bytes) -> None:
         key, version = shot.api
         if key not in self.served:
-            raise BadAnswerError(f"an api that is not advertised was answered: {shot}")
+            raise BadAnswerError(
+                f"the broker responded to an API that it does not advertise: {shot}"
+            )
         low, high = self.served[key]
         if not low <= version <= high:
             if key != API_VERSIONS:
-                raise BadAnswerError(f"a version that is not advertised was answered: {shot}")
+                raise BadAnswerError(f"the broker responded to an unadvertised version: {shot}")
             version = 0
         start = 4 + response_header_version(key, version)
         try:
@@ -281,15 +300,13 @@ class Storm:
         except ProtocolError as error:
             raise BadAnswerError(f"{error} in {answer.hex()} to {shot}") from error
         if end != len(answer):
-            raise BadAnswerError(f"{len(answer) - end} bytes too many in the answer to {shot}")
+            raise BadAnswerError(f"{len(answer) - end} extra bytes in the response to {shot}")
         self.outcomes["answered"] += 1
         self.errors.update(_error_codes(response))
 
 
-def _is_costly(shot: Shot) -> bool:
-    """Whether the request, by chance, is one that costs what it should: it unregisters the broker,
-    or makes thousands of partitions.
-    """
+def _is_costly(shot: FuzzRequest) -> bool:
+    """Return whether the request would unregister the broker or create very many partitions."""
     key, version = shot.api
     if key == ApiKey.UNREGISTER_BROKER:
         return True

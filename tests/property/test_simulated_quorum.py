@@ -1,4 +1,4 @@
-"""Quorums of whole hosts in the simulation: what a quorum promises, on disks and over a network."""
+"""Tests the metadata quorum with simulated disks and a simulated network."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from minikafka.server.raft_runtime.description import describe_quorum
 
 
 async def acknowledge(cluster: SimulatedQuorum, count: int) -> None:
-    """Write so many values and wait until each is acknowledged."""
+    """Write `count` values and wait until all are acknowledged."""
     wanted = len(cluster.acknowledged) + count
     cluster.write(count)
-    await cluster.until("all is acknowledged", lambda: len(cluster.acknowledged) == wanted)
+    await cluster.until("all acknowledgements", lambda: len(cluster.acknowledged) == wanted)
 
 
 def image_values(node: SimulatedNode) -> dict[str, str]:
@@ -36,7 +36,7 @@ def other_than(cluster: SimulatedQuorum, *excluded: SimulatedNode) -> SimulatedN
     )
 
 
-def test_three_hosts_elect_and_replicate_to_an_observer_too() -> None:
+def test_three_voters_elect_a_leader_and_replicate_to_an_observer() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         leader = await cluster.elect()
@@ -68,21 +68,21 @@ def test_a_cold_start_and_the_loss_of_a_leader_take_less_than_a_second() -> None
         simulate(seed, scenario)
 
 
-def test_a_leader_that_stops_hands_over_at_once() -> None:
+def test_stopping_leader_hands_over_immediately() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         leader = await cluster.elect()
         await acknowledge(cluster, 3)
         asked_at = cluster.loop.time()
         leader.stop()
-        await cluster.until("it has stopped", lambda: not leader.is_up)
-        assert cluster.leader() is not None, "it waits for its successor"
+        await cluster.until("the leader to stop", lambda: not leader.is_up)
+        assert cluster.leader() is not None, "the leader stopped before it had a successor"
         assert cluster.loop.time() - asked_at < 0.3
 
     simulate(1, scenario)
 
 
-def test_who_waits_at_a_leader_that_is_cut_off_is_told_and_its_controller_forgets() -> None:
+def test_isolated_leader_fails_pending_writes_and_rolls_back_its_controller() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         network = cluster.loop.network
         cluster.start()
@@ -104,11 +104,11 @@ def test_who_waits_at_a_leader_that_is_cut_off_is_told_and_its_controller_forget
 
         assert old.machine.process is not None
         old.machine.process.context.copy().run(process.scope.spawn, write(), "write")
-        await cluster.until("it has decided", lambda: "lost" in values(process.controller.image))
-        await cluster.until("who waits is told", lambda: told)
+        await cluster.until("the write", lambda: "lost" in values(process.controller.image))
+        await cluster.until("the write to fail", lambda: told)
         assert told == [ErrorCode.NOT_CONTROLLER]
         assert values(process.controller.image) == image_values(old) == image_values(others[0])
-        await cluster.until("another leads", lambda: cluster.leader() in others)
+        await cluster.until("a new leader", lambda: cluster.leader() in others)
         await acknowledge(cluster, 2)
         for other in others:
             network.heal(old.machine.name, other.machine.name)
@@ -119,7 +119,7 @@ def test_who_waits_at_a_leader_that_is_cut_off_is_told_and_its_controller_forget
     simulate(1, scenario)
 
 
-def test_who_was_away_long_gets_a_snapshot_and_hears_what_has_changed() -> None:
+def test_lagging_nodes_load_a_snapshot_and_publish_the_changes() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         network = cluster.loop.network
         cluster.start()
@@ -138,7 +138,7 @@ def test_who_was_away_long_gets_a_snapshot_and_hears_what_has_changed() -> None:
         log = leader.process.quorum._log
         assert away.quorum is not None
         await cluster.until(
-            "the log begins where they are not yet",
+            "the leader's log start to pass the lagging nodes",
             lambda: log.log_start_offset > away.process.quorum.image.offset,  # type: ignore[union-attr]  # it runs
         )
         cluster.deltas.clear()
@@ -160,7 +160,7 @@ def test_who_was_away_long_gets_a_snapshot_and_hears_what_has_changed() -> None:
     simulate(1, scenario, observers=1, **SHORT_LOGS)
 
 
-def test_everything_is_found_again_after_all_have_lost_power() -> None:
+def test_state_survives_a_power_loss_on_all_nodes() -> None:
     async def scenario(cluster: SimulatedQuorum) -> None:
         cluster.start()
         await cluster.elect()
@@ -228,10 +228,10 @@ def describe(cluster: SimulatedQuorum, leader: SimulatedNode) -> Any:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_storm_breaks_no_promise(seed: int) -> None:
+def test_invariants_hold_under_random_faults(seed: int) -> None:
     assert simulate(seed, storm, observers=1).acknowledged
 
 
 @pytest.mark.parametrize("seed", range(8, 13))
-def test_a_storm_on_short_logs_breaks_no_promise(seed: int) -> None:
+def test_invariants_hold_under_random_faults_with_frequent_snapshots(seed: int) -> None:
     assert simulate(seed, storm, observers=1, **SHORT_LOGS).acknowledged
