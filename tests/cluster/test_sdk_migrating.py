@@ -55,9 +55,7 @@ def test_an_option_is_translated(row: list[str]) -> None:
             assert translate(role, native, {name: value}) == expected
 
 
-@pytest.mark.parametrize(
-    "row", table_rows(PAGE, "Options that are refused"), ids=lambda row: row[-1]
-)
+@pytest.mark.parametrize("row", table_rows(PAGE, "Unsupported options"), ids=lambda row: row[-1])
 def test_unsupported_option_error_names_the_alternative(row: list[str]) -> None:
     role, *names, instead = row
     assert_they_have(role, names)
@@ -78,7 +76,7 @@ async def test_the_calls_run_in_the_order_of_the_table(shared_broker: RunningBro
         Producer(bootstrap, transactional_id=name) as scope["transactional"],
         Consumer(bootstrap, group=name, auto_commit_ms=None) as scope["consumer"],
     ):
-        for role, *calls, here in table_rows(PAGE, "Calls"):
+        for role, *calls, here in table_rows(PAGE, "Methods"):
             for client, call in zip(THEIRS[role], calls, strict=True):
                 assert not call or hasattr(client, call.partition("(")[0])
             result = eval(here.removeprefix("await "), scope)

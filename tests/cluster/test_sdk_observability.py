@@ -17,6 +17,8 @@ from minikafka_client import (
     Consumer,
     ConsumerRecord,
     Producer,
+    Service,
+    ShareService,
     TraceContext,
     W3CTracer,
 )
@@ -50,6 +52,23 @@ async def test_metrics_have_the_right_values_and_the_documented_names(
         listed = [names for who, names, _ in table_rows(PAGE, "Metrics") if who in ("all", role)]
         reported = {re.sub(r"(?<=latency)-\w+", "", name) for name in metrics}
         assert reported == set(", ".join(listed).split(", "))
+
+
+@pytest.mark.parametrize(
+    ("kind", "role"), [(Service, "consumer"), (ShareService, "share consumer")]
+)
+async def test_service_metrics_have_the_documented_names(
+    shared_broker: RunningBroker, kind: type[Service | ShareService], role: str
+) -> None:
+    bootstrap, name = shared_broker.bootstrap, f"measured-{kind.__name__}"
+    async with Producer(bootstrap) as producer:
+        await producer.send(name, b"x")
+    service = kind(lambda _: service.stop(), bootstrap, name, group=name, start="earliest")
+    await service.run()
+    roles = ("all", "service", role)
+    listed = [names for who, names, _ in table_rows(PAGE, "Metrics") if who in roles]
+    reported = {re.sub(r"(?<=latency)-\w+", "", name) for name in service.metrics()}
+    assert reported == set(", ".join(listed).split(", "))
 
 
 def test_latencies_describe_the_recent_samples() -> None:
