@@ -11,6 +11,7 @@ ROOT = Path(__file__).parents[2]
 PLAIN = (
     "test_first.py",
     "test_choosing.py",
+    "test_without_fixtures.py",
     "test_time.py",
     "test_snapshots.py",
     "test_process.py",
@@ -31,7 +32,7 @@ def examples() -> dict[str, str]:
 
 
 def recipe(name: str) -> str:
-    """Return a configuration file from the docs that is not written to every project."""
+    """Return a file from the docs that is not written to every project."""
     text = (ROOT / "docs/testing.md").read_text()
     return re.findall(rf"```(?:py|ini)\n# {name}\n(.*?)```", text, re.DOTALL)[0]
 

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 from harness.waiting import wait_until
-from testing.projects import ASYNC, CLIENTS, PLAIN, Project, examples
+from testing.projects import ASYNC, CLIENTS, PLAIN, ROOT, Project, examples, recipe
 
 FAILING = """
 from minikafka.testing import connect
@@ -75,6 +75,20 @@ def test_the_examples_pass_and_a_failure_shows_the_events(project):
     assert "test_has_a_new_broker_and_leaks left the client 'leak' open" in output
     assert output.count("left the client") == 1, output
     assert project.leftovers() == []
+
+
+def test_documented_failure_prints_the_timeout_and_the_events(project):
+    file = project.write("test_orders.py", recipe("test_orders.py"))
+    output = project.run(*project.pytest(file), code=1)
+    page = (ROOT / "docs/testing.md").read_text()
+    for text in (
+        "WaitTimeout: timed out after 2 s: topic orders has only 1 of 2 expected records",
+        "- Kafka cluster events -",
+        "test    fault     NOT_ENOUGH_REPLICAS for Produce (count=1)",
+        "error     Produce of kafka_producer: NOT_ENOUGH_REPLICAS for orders-0",
+    ):
+        assert text in page
+        assert text in output, output
 
 
 def test_only_tests_with_a_fixture_import_the_kit_or_fail_on_windows(project):
