@@ -7,7 +7,8 @@ from functools import partial
 from pathlib import Path
 
 from harness.broker import RunningBroker, Software, free_port
-from harness.metrics import get, until
+from harness.metrics import get
+from harness.waiting import wait_until
 
 from bench import accounting
 from bench.coordinators.traffic import GROUP, find_coordinator
@@ -50,7 +51,7 @@ def _fill(broker: RunningBroker) -> None:
             return not any(each.topics[0].partitions[0].error_code for each in answers)
 
         for first in range(0, GROUPS, _PIPELINED):
-            until(partial(are_committed, first))
+            wait_until(partial(are_committed, first))
 
 
 def _commit(number: int) -> offset_commit.OffsetCommitRequest:

@@ -88,7 +88,7 @@ def test_produce_is_rejected_while_the_disk_is_full(
         time.sleep(0.1)
     disk.empty()
     wait_until(lambda: topic.produce(batch_of(b"again")).error_code == ErrorCode.NONE)
-    wait_until(lambda: " has room again" in broker.output_file.read_text())
+    wait_until(lambda: " is writable again" in broker.output_file.read_text())
     broker.kill()
     broker.start()
     with Peer(broker.host, broker.port) as again:
@@ -98,7 +98,7 @@ def test_produce_is_rejected_while_the_disk_is_full(
         assert answer.base_offset == taken + 1
         assert values_of(topic, taken + 2)[:taken] == expected
     log = broker.output_file.read_text()
-    assert log.count(" has no room: ") == 1
+    assert log.count(" has run out of disk space; ") == 1
     assert "offline" not in log
     assert "Traceback" not in log
 
@@ -131,7 +131,12 @@ def test_an_idempotent_producer_loses_and_repeats_nothing(
             b"%d " % number + b"x" * 1000,
             on_delivery=lambda error, _: failures.append(error) if error else None,
         )
-    wait_until(lambda: producer.poll(0.05) >= 0 and "has no room" in broker.output_file.read_text())
+    wait_until(
+        lambda: (
+            producer.poll(0.05) >= 0
+            and "has run out of disk space" in broker.output_file.read_text()
+        )
+    )
     assert len(producer) > 0
     disk.empty()
     assert producer.flush(TIMEOUT_S) == 0
@@ -166,7 +171,7 @@ def test_metadata_changes_are_rejected_while_the_disk_is_full(
             disk.fill()
             (refused,) = peer.call(_creation("late"), 7).topics
             assert refused.error_code == ErrorCode.KAFKA_STORAGE_ERROR
-            assert "no room for the metadata log" in refused.error_message
+            assert "disk space for the metadata log" in refused.error_message
             assert records_of(topic.fetch(0).records)[0].value == b"x"
             disk.empty()
             (created,) = peer.call(_creation("late"), 7).topics

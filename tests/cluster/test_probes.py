@@ -53,7 +53,7 @@ def test_systemd_is_notified_of_recovery_readiness_liveness_and_stop(
         start = receive_until(systemd, "READY=1")
         with broker.connect() as wire:
             assert wire.broker_ids() == [0]
-        recovery = start.index("STATUS=starting: loads and recovers the logs of its partitions")
+        recovery = start.index("STATUS=starting: loading and recovering partition logs")
         assert start[recovery + 1].startswith("EXTEND_TIMEOUT_USEC=")
         for _ in range(2):
             receive_until(systemd, "WATCHDOG=1")
@@ -77,7 +77,7 @@ def test_node_blocked_on_its_disk_is_live_and_extends_its_start_timeout(tmp_path
         try:
             for _ in range(2):
                 assert "READY=1" not in receive_until(systemd, "EXTEND_TIMEOUT_USEC=30000000")
-            why = "starting: opens its directories and the metadata log\n"
+            why = "starting: opening the log directories and the metadata log\n"
             wait_for_readiness(address, 503, why)
             assert (get(address, "/livez"), get(address, "/readyz")) == ((200, why), (503, why))
             assert Samples([address]).values(STATE) == [1]
@@ -102,7 +102,7 @@ def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
         controller.spawn()
         broker.spawn()
         for node, why in ((controller, "a leader of the quorum"), (broker, "a controller")):
-            wait_for_readiness(at[node], 503, f"waits for {why}")
+            wait_for_readiness(at[node], 503, f"waiting for {why}")
             assert (get(at[node], "/livez")[0], get(at[node], "/readyz")[0]) == (200, 503)
         assert Samples([at[broker]]).values("kafka_server_raftmetrics_current_leader") == [-1]
         combined.spawn()
@@ -116,7 +116,7 @@ def test_every_role_is_live_without_a_quorum_and_ready_with_one(tmp_path):
         controller.pause()
         assert get(at[broker], "/readyz")[0] == 200
         broker.process.terminate()  # No controller responds to its controlled shutdown.
-        wait_for_readiness(at[broker], 503, "stopping: hands its partitions over\n")
+        wait_for_readiness(at[broker], 503, "stopping: controlled shutdown in progress\n")
     finally:
         cluster.kill()
 

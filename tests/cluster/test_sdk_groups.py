@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from harness.broker import RunningBroker
-from harness.group_member import CONSUMER_PROTOCOL, GroupMember, settled
+from harness.members import CONSUMER_PROTOCOL, start_python_member, wait_for_balanced_assignment
 from harness.peer import Peer
 from harness.waiting import eventually
 
@@ -212,15 +212,15 @@ async def test_groups_are_administered(shared_broker: RunningBroker) -> None:
 async def test_groups_of_either_protocol_are_described(shared_broker: RunningBroker) -> None:
     topic = group = "sdk-g-848"
     await prepare(shared_broker, topic, 2, 0)
-    member = GroupMember(CONSUMER_PROTOCOL, shared_broker.bootstrap, group, topic)
+    member = start_python_member(CONSUMER_PROTOCOL, shared_broker.bootstrap, group, topic)
     try:
-        await asyncio.to_thread(settled, [member], 2)
+        await asyncio.to_thread(wait_for_balanced_assignment, [member], 2)
         async with Admin(shared_broker.bootstrap) as admin:
             found = await admin.describe_group(group)
             with pytest.raises(BrokerError):
                 await admin.describe_group("sdk-g-nobody")
     finally:
-        member.die()
+        member.kill()
     assert (found.state, found.protocol_type, found.protocol) == ("Stable", "consumer", "uniform")
     assert found.members[0].assignment == [(topic, 0), (topic, 1)]
 

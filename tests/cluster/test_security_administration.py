@@ -99,11 +99,11 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
 async def test_example_from_the_admin_documentation(secured: Secured) -> None:
     examples, mechanism = load_examples("client/admin.md"), "SCRAM-SHA-512"
     async with Admin(secured.open) as admin:
-        await examples.let_in(admin, "dora", "süß")
+        await examples.add_user(admin, "dora", "süß")
         await secured.wait_for_login("dora", "süß", mechanism, works=True)
         assert await admin.describe_scram_credentials(["dora"]) == {"dora": {mechanism: 4096}}
         assert await admin.describe_scram_credentials([]) == {}
-        assert await examples.shut_out(admin, "dora") == [
+        assert await examples.remove_user(admin, "dora") == [
             Acl(AclResourceType.TOPIC, "visits", "User:dora", AclOperation.WRITE)
         ]
         await secured.wait_for_login("dora", "süß", mechanism, works=False)
@@ -172,9 +172,13 @@ def test_the_acls_command(secured: Secured) -> None:
         "acls list --topic cli-t --resource-pattern-type match", denied + added[:4]
     )
     assert secured.run("acls list --principal User:fay") == added
-    assert "on what?" in secured.run("acls remove", code=2)
-    assert "of whom?" in secured.run("acls remove --topic cli-t --operation Read", code=2)
-    assert "not WRITE" in secured.run("acls add --group g --operation Write", code=2)
+    assert "specify a resource" in secured.run("acls remove", code=2)
+    assert "specify a principal" in secured.run(
+        "acls remove --topic cli-t --operation Read", code=2
+    )
+    assert "WRITE is not an operation" in secured.run(
+        "acls add --group g --operation Write", code=2
+    )
     assert secured.run(f"acls remove {roles}") == added
     assert secured.run("acls remove --topic cli- --resource-pattern-type any") == denied
 
@@ -186,5 +190,5 @@ def test_the_quotas_command(secured: Secured) -> None:
     secured.wait_for_output("quotas describe --user gil", [{"entity": entity, "quotas": quotas}])
     secured.run(f"quotas alter {whose} --delete producer_byte_rate --delete request_percentage")
     secured.wait_for_output(f"quotas describe {whose}", [])
-    assert "wants a number" in secured.run(f"quotas alter {whose} --set a=nan", code=2)
+    assert "must be a number" in secured.run(f"quotas alter {whose} --set a=nan", code=2)
     assert "INVALID_REQUEST" in secured.run(f"quotas alter {whose} --set nothing=1", code=1)

@@ -134,5 +134,5 @@ def test_broker_warns_once_if_reachable_without_authentication(tmp_path: Path) -
     with broker:
         broker.stop()
     (line,) = [each for each in broker.output_tail().splitlines() if "authentication" in each]
-    assert "WARN listens beyond loopback without authentication" in line
-    assert f"reaches PLAINTEXT://:{broker.port} gets in" in line
+    assert "WARN listening beyond loopback without authentication" in line
+    assert f"reach PLAINTEXT://:{broker.port} can connect" in line

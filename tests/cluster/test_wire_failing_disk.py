@@ -94,7 +94,7 @@ def test_broker_exits_when_all_directories_have_failed(
     assert broker.process is not None
     assert broker.process.wait(TIMEOUT_S) == 1
     log = broker.output_file.read_text()
-    assert "no log directory is left" in log
+    assert "all log directories are offline" in log
     assert "Traceback" not in log
 
 

@@ -292,7 +292,7 @@ def test_truncating_a_pinned_file_closes_the_connection(
         run(loop_name, main())
     lines = [r.getMessage() for r in caplog.records if r.name.startswith("minikafka.network")]
     assert len(lines) == 1
-    assert "cut below a region" in lines[0]
+    assert "truncated while its data was being sent" in lines[0]
 
 
 @every_way
@@ -360,7 +360,7 @@ def test_where_sendfile_does_not_apply_files_are_read(
     assert [file.released for file in odd] == [2, 2]
     warnings = [r.getMessage() for r in caplog.records if r.levelname == "WARNING"]
     assert len(warnings) == 1, "once for the connection that found out"
-    assert "no sendfile" in warnings[0]
+    assert "sendfile failed" in warnings[0]
     os.close(readable)
     os.close(writable)
 

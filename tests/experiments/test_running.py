@@ -106,14 +106,14 @@ def test_sigterm_leaves_no_broker_and_no_data(
 @pytest.mark.parametrize(
     ("words", "code", "complaint"),
     [
-        ("run ack", 2, "there is no experiment 'ack'; there are batching, acks"),
-        ("run failures -b ADDRESS", 2, "failures must control its brokers"),
+        ("run ack", 2, "there is no experiment 'ack'; choose from batching, acks"),
+        ("run failures -b ADDRESS", 2, "failures must start its own brokers"),
         ("run acks -X client.id=me", 2, "--bootstrap-server"),
-        ("run acks -b ADDRESS -X socket.connection.setup.timeout.ms=50", 1, "no broker answers"),
-        ("report", 1, "first `minikafka bench run all`"),
+        ("run acks -b ADDRESS -X socket.connection.setup.timeout.ms=50", 1, "could not reach"),
+        ("report", 1, "`minikafka bench run all` first"),
         ("profile -o .", 2, "is a directory"),
         ("profile idle", 2, "there is no load 'idle'"),
-        ("profile --seconds 0", 2, "from 1 up"),
+        ("profile --seconds 0", 2, "must be at least 1"),
     ],
 )
 def test_what_cannot_work_is_refused(

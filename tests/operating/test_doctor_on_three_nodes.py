@@ -41,7 +41,9 @@ async def test_from_health_to_the_loss_of_the_majority(tmp_path: Path, dynamic: 
         await until_found(hastily, "broker-down", "only-replica-away")
         third.kill()
         report = await until_found(hastily, "broker-down", "only-replica-away", "under-replicated")
-        assert "now that a broker is away" in found(report, "min-isr-is-all-replicas").problem
+        assert (
+            "now that a broker is unavailable" in found(report, "min-isr-is-all-replicas").problem
+        )
         assert found(report, "broker-down").subjects == (str(third.node_id),)
 
         second.kill()
@@ -74,7 +76,7 @@ async def test_advertised_addresses_that_are_mixed_up(tmp_path: Path) -> None:
         cluster.create_topic("orders", 3)
         report = await examine(f"127.0.0.1:{balanced[0]}")
         assert codes(report) == ["advertised-elsewhere"] * 2
-        assert "but broker 0 answers there" in report.summary
+        assert "but broker 0 responds there" in report.summary
         report = await until_found(partial(examine, f"127.0.0.1:{partial_[0]}"), "listener-missing")
         assert codes(report) == ["listener-missing"]
 
@@ -102,7 +104,7 @@ async def test_empty_voters_that_formed_their_own_quorum(tmp_path: Path) -> None
             assert codes(await examine_at_home(old)) == ["metadata-conflict"]
         else:
             report = await until_found(partial(examine_at_home, old, 3), "stray-directories")
-            assert "elected each other" in found(report, "stray-directories").remedy
+            assert "with empty logs form" in found(report, "stray-directories").remedy
     finally:
         cluster.kill()
 

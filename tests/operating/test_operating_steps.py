@@ -20,7 +20,7 @@ async def test_monitoring_a_node_and_changing_its_disks() -> None:
         machine.set_up()
         await write_orders(machine, b"first")
         said = machine.run(block("Watch"))
-        assert "Nothing is wrong." in said
+        assert "No problems were found." in said
         assert "billing" in said
         machine.run(block("Another disk", 0))
         async with Admin(machine.bootstrap) as admin:
@@ -60,7 +60,7 @@ async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str
             machine.run(block(heading, 1))
         for machine in (first, *others):
             machine.run(block(heading, 2))
-        assert "Nothing is wrong.\n" in first.run(block(heading, 3))
+        assert "No problems were found.\n" in first.run(block(heading, 3))
 
         others[0].run(block("Back up and restore", 0) + UNTIL_HEALTHY)
         await write_orders(first, b"three")
@@ -113,12 +113,12 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
         check_out("HEAD")
         machine.run(block("Upgrade"))
         machine.run(block("Install", 2).replace("enable --now", "restart"))
-        assert "switched off" in machine.run("minikafka doctor")
+        assert "disabled" in machine.run("minikafka doctor")
         page = (PROJECT / "docs/upgrading.md").read_text()
         machine.run(re.findall(r"^ +(minikafka cluster features .*)", page, re.MULTILINE)[0])
         await write_orders(machine, b"3")
         await assert_orders(machine, b"1", b"2", b"3")
-        assert "switched off" not in machine.run("minikafka doctor")
+        assert "disabled" not in machine.run("minikafka doctor")
 
 
 async def test_a_node_becomes_apache_kafka_and_comes_back() -> None:

@@ -74,8 +74,8 @@ def test_only_a_file_has_system_properties() -> None:
         ("A { m required a=b };", "near line 1"),
         ("A {\n m needed;\n};", "a control flag"),
         ("A {\n m required\n a=b/c;\n};", "near line 3"),
-        ("A { m required; }", "expected ';' at its end"),
-        ("A { m required; };\nA { m required; };", "not there already"),
+        ("A { m required; }", "expected ';' at the end of the text"),
+        ("A { m required; };\nA { m required; };", "a unique section name"),
         ('A { m required a="${unset}"; };', "KAFKA_OPTS"),
     ],
 )

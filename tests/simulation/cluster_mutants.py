@@ -118,11 +118,11 @@ def count_a_majority_of_replicas(patch: pytest.MonkeyPatch) -> None:
     advance = Partition.advance_high_watermark
 
     def hasty(self: Partition) -> bool:
-        counted, self.counted = self.counted, self.counted[1:]
+        counted, self._counted = self._counted, self._counted[1:]
         try:
             return advance(self)
         finally:
-            self.counted = counted
+            self._counted = counted
 
     patch.setattr(Partition, "advance_high_watermark", hasty)
 

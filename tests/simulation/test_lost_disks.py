@@ -58,7 +58,7 @@ def test_startup_logs_the_voters_that_it_waits_for(caplog: pytest.LogCaptureFixt
     assert len(warnings) == 2
     assert "2 of the 3 voters: node 2 at b2:9093 (" in warnings[0]
     assert "node 3 at b3:9093 (" in warnings[0]
-    assert any("leads the quorum, after" in line for line in caplog.messages)
+    assert any("is the quorum leader after" in line for line in caplog.messages)
 
 
 def test_sole_voter_does_not_truncate_corrupt_metadata() -> None:
@@ -78,7 +78,7 @@ def test_sole_voter_does_not_truncate_corrupt_metadata() -> None:
         files = node.copy_files()
         damaged = files | {segment: files[segment][:150] + b"!" + files[segment][151:]}
         assert not await starts_on(node, damaged)
-        assert f"remove {COMMITTED_FILE}" in str(node.failure)
+        assert f"delete {COMMITTED_FILE}" in str(node.failure)
         assert node.copy_files()[segment] == damaged[segment]
         del damaged[f"{DIRECTORY}/{COMMITTED_FILE}"]
         assert await starts_on(node, damaged)
@@ -203,6 +203,6 @@ def test_broker_with_only_quotas_rejects_a_foreign_snapshot() -> None:
             new.start()
             await asyncio.sleep(15)
         assert not await recovers_from_snapshot(old)
-        assert "knows none of its" in str(old.failure)
+        assert "contains none of this node's" in str(old.failure)
 
     play("1+3", scenario)

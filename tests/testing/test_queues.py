@@ -81,7 +81,7 @@ def test_advance_expires_record_locks(kafka, open_worker):
     assert texts(kafka, "queue") == []
     kafka.advance("21s")
     assert texts(kafka, "queue") == [
-        "share group g: jobs-0, offset 0: the lock of delivery 1 has ended"
+        "share group g: jobs-0, offset 0: the acquisition lock of delivery 1 expired"
     ]
     second.accept(newer)
     assert finish(second) == (b"old", 2)
@@ -127,9 +127,9 @@ def test_reaching_the_delivery_limit_is_logged_as_an_event(one, clients):
     one.advance("30s")
     one.wait_until_consumed("g")
     assert texts(one, "queue") == [
-        "share group g: jobs-0 begins at offset 1; records skipped: 1 (share.auto.offset.reset)",
-        "share group g: jobs-0, offset 1: the lock of delivery 2 has ended",
-        f"share group g: jobs-0, offset 1: given up after 2 deliveries ({LIMIT})",
+        "share group g: jobs-0 starts at offset 1, skipping 1 record(s) (share.auto.offset.reset)",
+        "share group g: jobs-0, offset 1: the acquisition lock of delivery 2 expired",
+        f"share group g: jobs-0, offset 1: archived after 2 failed deliveries ({LIMIT})",
     ]
     assert "g is stable in generation 3; worker has jobs-0" in texts(one, "group")
 

@@ -38,7 +38,9 @@ async def test_survey_skips_an_unresponsive_broker_if_another_responds() -> None
         async with hasty_survey(address) as survey:
             with cluster.faults.delay_response("ApiVersions", "1h", node=second.node_id):
                 assert await offsets_at(survey, [HERE], LATEST) == {}
-    assert list(map(str, survey.gaps)) == ["orders-0: no answer in time: broker 2 is silent"]
+    assert list(map(str, survey.gaps)) == [
+        "orders-0: no response in time: broker 2 is not responding"
+    ]
     assert survey.silent_brokers == {2}
 
 

@@ -11,7 +11,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: critical }
-            exp_annotations: { summary: "n1 does not answer scrapes." }
+            exp_annotations: { summary: "n1 is down or does not respond to scrapes." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_kafkaserver_brokerstate{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -21,7 +21,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 is still starting or stopping; its /readyz says why." }
+            exp_annotations: { summary: "n1 is stuck in startup or shutdown. Check /readyz for the reason." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_kafkacontroller_activecontrollercount{kafka_cluster="a",instance="n1"}', values: 0x15 }
@@ -31,7 +31,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "0 controllers are active. Is a majority of the voters up?" }
+            exp_annotations: { summary: "0 controllers are active instead of one. Check that a majority of the voters is running." }
   - interval: 1m
     input_series:
       - { series: 'kafka_topic_partition_leader{kafka_cluster="a",instance="n1",topic="t"}', values: -1x15 }
@@ -51,7 +51,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "2 partitions are below min.insync.replicas and refuse acks=all." }
+            exp_annotations: { summary: "2 partitions are below min.insync.replicas and reject writes with acks=all." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_replicamanager_underreplicatedpartitions{kafka_cluster="a",instance="n1"}', values: 2x15 }
@@ -61,7 +61,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: warning }
-            exp_annotations: { summary: "2 partitions lack a replica in sync." }
+            exp_annotations: { summary: "2 partitions are under-replicated." }
   - interval: 1m
     input_series:
       - { series: 'kafka_controller_controllerstats_uncleanleaderelections_total{kafka_cluster="a",instance="n1"}', values: 0x8 1x6 }
@@ -71,7 +71,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, severity: critical }
-            exp_annotations: { summary: "A replica that was not in sync became a leader: records may be lost." }
+            exp_annotations: { summary: "An unclean leader election made an out-of-sync replica the leader. Records may be lost." }
   - interval: 1m
     input_series:
       - { series: 'kafka_log_logmanager_offlinelogdirectorycount{kafka_cluster="a",instance="n1"}', values: 1x15 }
@@ -93,7 +93,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, directory: /d, severity: warning }
-            exp_annotations: { summary: "/d on n1 has less than a tenth free." }
+            exp_annotations: { summary: "/d on n1 has less than 10% free disk space." }
   - interval: 1m
     input_series:
       - { series: 'process_open_fds{kafka_cluster="a",instance="n1"}', values: 81x15 }
@@ -105,7 +105,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 uses most of its limit of open files." }
+            exp_annotations: { summary: "n1 uses more than 80% of its open file limit." }
   - interval: 1m
     input_series:
       - { series: 'kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent{kafka_cluster="a",instance="n1"}', values: 0.05x15 }
@@ -115,7 +115,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, instance: n1, severity: warning }
-            exp_annotations: { summary: "n1 uses nearly all of its one core." }
+            exp_annotations: { summary: "n1 is CPU-bound: its event loop is idle less than 10% of the time." }
   - interval: 1m
     input_series:
       - { series: 'kafka_consumergroup_lag_sum{kafka_cluster="a",instance="n1",consumergroup="g",topic="t"}', values: 5000x15 }
@@ -127,4 +127,4 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: { kafka_cluster: a, consumergroup: g, topic: t, severity: warning }
-            exp_annotations: { summary: "g is 5000 offsets and over a minute behind in t." }
+            exp_annotations: { summary: "Consumer group g lags by 5000 offsets and more than a minute on t." }

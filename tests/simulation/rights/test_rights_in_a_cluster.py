@@ -36,7 +36,7 @@ async def test_forwarded_request_is_authorized_as_the_client(stage):
     (refused,) = (await alice.ask(promotion)).results
     assert (refused.error_code, refused.error_message) == (
         ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
-        "This takes ALTER on the cluster.",
+        "This request requires the ALTER permission on the cluster.",
     )
     assert (list(stage.image("c1").topics), len(stage.image("c1").acls)) == (["alice-1"], 1)
 
@@ -91,7 +91,9 @@ async def test_broker_fails_to_start_if_controller_denies_it(stage):
     stage.nodes["b1"].start()
     async with asyncio.timeout(5):
         await stage.nodes["b1"].down.wait()
-    assert "must be in super.users there, or have CLUSTER_ACTION" in str(stage.nodes["b1"].failure)
+    assert "must be in super.users or have the CLUSTER_ACTION permission" in str(
+        stage.nodes["b1"].failure
+    )
 
 
 @pytest.mark.parametrize(

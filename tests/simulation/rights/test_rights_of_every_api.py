@@ -355,7 +355,7 @@ async def test_each_declared_permission_is_enforced(stage, key, at_controller):
 
 
 def test_handler_must_declare_its_permissions():
-    with pytest.raises(AssertionError, match="must state the rights"):
+    with pytest.raises(AssertionError, match="must declare the permissions"):
         handles(ApiKey.PRODUCE)
 
 

@@ -107,5 +107,5 @@ def test_wrong_inter_broker_password_stops_replication_and_is_logged(caplog):
         "replica.lag.time.max.ms": "3000",
     }
     run_cluster("PLAIN", "PLAIN", check, more)
-    assert "by PLAIN: Authentication failed: Invalid username or password" in caplog.text
+    assert "with PLAIN: Authentication failed: Invalid username or password" in caplog.text
     assert "hush" not in caplog.text

@@ -38,7 +38,7 @@ async def test_host_names_in_limits_are_resolved(caplog: pytest.LogCaptureFixtur
     await listeners.resolve_hosts()
     assert listeners.connections_allowed_from("127.0.0.1") == 3
     assert listeners.connection_quotas.ip_rates["127.0.0.1"] == 5
-    assert f"from {no_name} does not act" in caplog.text
+    assert f"ignoring the connection limit for host {no_name}," in caplog.text
     listeners.close()
 
 

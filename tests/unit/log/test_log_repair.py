@@ -119,7 +119,7 @@ def test_repair_refuses_the_directory_of_a_running_node(folder: Path, capfd: Cap
     lock = LocalDisk().lock(f"{folder.parent}/.lock")
     assert main(["storage", "repair", str(folder)]) == 1
     lock.release()
-    assert "stop its node first" in capfd.readouterr().err
+    assert "stop the node first" in capfd.readouterr().err
 
 
 @pytest.mark.parametrize(("answer", "status"), [(b"y\n", 0), (b"\n", 1), (b"\x04", 1)])
@@ -135,7 +135,7 @@ def test_repair_asks_for_confirmation(folder: Path, answer: bytes, status: int) 
         shown += os.read(keyboard, 4096)
     os.close(keyboard)
     os.close(terminal)
-    assert shown.index(b"offsets 3 to 5 are lost") < shown.index(b"for good? [y/N]")
+    assert shown.index(b"offsets 3 to 5 are lost") < shown.index(b"permanently? [y/N]")
     assert ended.returncode == status
     assert ((folder / FIRST).read_bytes() == damaged) == bool(status)
 

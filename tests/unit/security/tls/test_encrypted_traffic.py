@@ -131,7 +131,7 @@ def test_modified_tls_record_closes_the_connection(loop_name: str, caplog) -> No
 
     run(loop_name, main())
     (line,) = caplog.messages
-    assert "TLS has failed" in line
+    assert "TLS error: " in line
 
 
 @on_both_loops

@@ -148,8 +148,8 @@ async def test_tls_and_plaintext_mismatches_are_logged(caplog) -> None:
         await raw.send(TlsClient(raw, client_context(ROOT)).hello())
         assert await raw.read_to_the_end() == b""
     first, second = caplog.messages
-    assert "the client speaks plaintext, and this listener TLS" in first
-    assert "the client speaks TLS, and this listener plaintext" in second
+    assert "the client uses plaintext, but this listener expects TLS" in first
+    assert "the client uses TLS, but this listener expects plaintext" in second
 
 
 async def test_corrupt_client_hello_logs_one_line(caplog) -> None:
@@ -259,7 +259,7 @@ async def test_stalled_handshakes_are_bounded_in_number(monkeypatch, caplog) -> 
             await each.receive(1)
         assert await listener.principal() == "User:ANONYMOUS"
         await stalled[0].read_to_the_end()
-        assert caplog.text.count("the oldest of 2 unfinished TLS handshakes") == 1
+        assert caplog.text.count("more than 2 TLS handshakes are in progress") == 1
 
 
 async def test_stalled_handshakes_are_bounded_in_time(monkeypatch, caplog) -> None:
@@ -308,4 +308,4 @@ async def test_dynamically_added_unauthenticated_listener_is_reported(caplog) ->
     await listeners.open(settings.listeners[1]._replace(host="0.0.0.0"))
     listeners.close()
     (line,) = caplog.messages
-    assert "without authentication: whoever reaches PLAINTEXT://0.0.0.0:" in line
+    assert "without authentication: anyone who can reach PLAINTEXT://0.0.0.0:" in line
