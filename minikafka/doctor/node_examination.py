@@ -19,9 +19,9 @@ from minikafka.doctor.observing.host import User, observe_host
 from minikafka.doctor.observing.probes import CLIENT_ID, Connector, as_client, probe_all, probe_port
 from minikafka.runtime.clock import WallClock
 from minikafka.runtime.tasks import Scope
-from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties
-from minikafka.server.raft_runtime.storage import OwnAddress
+from minikafka.server.raft_runtime.storage import OwnControllerAddresses
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.security.node import NodeSecurity
 from minikafka.server.settings.broker import BrokerSettings, Listener
@@ -97,7 +97,7 @@ def _wrong_setting(file: str, error: Exception) -> Finding:
     )
 
 
-def _misspelt(loaded: Loaded) -> Iterator[Finding]:
+def _misspelt(loaded: LoadedConfig) -> Iterator[Finding]:
     for key, meant in loaded.unknown:
         remedy = (
             "Remove the setting." if meant is None else f"If you meant {meant}, correct the name."
@@ -165,7 +165,7 @@ async def _examine_quorum(
 
 def _is_own(settings: BrokerSettings, address: Address, voter_id: int | None) -> bool:
     """Return whether a voter's address refers to the examined node's controller listener."""
-    if OwnAddress(settings).is_meant(str(address)):
+    if OwnControllerAddresses(settings).matches(str(address)):
         return voter_id in (None, settings.node_id)
     ports = {each.port for each in settings.controller_listeners()}
     return voter_id == settings.node_id and address.port in ports

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from minikafka.operations.errors import is_unsupported
-from minikafka.operations.roll_call import describe_with_fenced
+from minikafka.operations.liveness import describe_with_fenced
 from minikafka.operations.survey import CONTROLLER, Survey
 from minikafka_client import (
     ClientError,

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
-from minikafka.operations.roll_call import RollCall
+from minikafka.operations.liveness import LivenessCheck
 from minikafka.runtime.tasks import Scope
 from minikafka_client import Admin, BrokerError, ClientError, Timeout
 
@@ -53,7 +53,10 @@ class Survey:
     """
 
     def __init__(
-        self, admin: Admin, timeout_s: float = DEFAULT_TIMEOUT_S, liveness: RollCall | None = None
+        self,
+        admin: Admin,
+        timeout_s: float = DEFAULT_TIMEOUT_S,
+        liveness: LivenessCheck | None = None,
     ) -> None:
         self.admin = admin
         self.timeout_s = timeout_s

@@ -51,7 +51,7 @@ async def in_slices(steps: Iterator[None]) -> None:
     await let_loop_poll()
 
 
-def at_once(steps: Steps[ResultT]) -> ResultT:
+def run_to_completion(steps: Steps[ResultT]) -> ResultT:
     """Run `steps` to completion without yielding to the event loop, and return the result."""
     while True:
         try:

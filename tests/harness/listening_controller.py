@@ -74,7 +74,7 @@ class ControllerStage:
         self.port = 0
 
     async def start(self) -> ControllerStage:
-        await self.listeners.take_ports([Listener("CONTROLLER", "127.0.0.1", 0, "PLAINTEXT")])
+        await self.listeners.bind_ports([Listener("CONTROLLER", "127.0.0.1", 0, "PLAINTEXT")])
         await self.listeners.accept(self.serve)
         self.port = self.listeners.addresses[0][2]
         return self

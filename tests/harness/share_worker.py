@@ -24,7 +24,7 @@ from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.protocol.types import ZERO_UUID, Message
 from minikafka.records.batch import walk
-from minikafka.server.broker_services.share.persister import COORDINATOR_AWAY
+from minikafka.server.broker_services.share.persister import COORDINATOR_UNAVAILABLE_ERRORS
 from minikafka.server.broker_services.share.state_apis import STATE_APIS
 from minikafka.server.coordinators.share.state import SharePartitionKey, StateBatch
 from minikafka_client import Admin, NewTopic, Producer, ResourceType
@@ -134,7 +134,9 @@ class Queue:
             request = api.request(group_id=self.name, topics=topics)
             return (await self.ask(request, (node.host, node.port))).results[0].partitions[0]
 
-        return await eventually(ask, lambda result: result.error_code not in COORDINATOR_AWAY)
+        return await eventually(
+            ask, lambda result: result.error_code not in COORDINATOR_UNAVAILABLE_ERRORS
+        )
 
     async def initialize(self, start_offset: int, state_epoch: int, partition: int = 0) -> None:
         data = initialize.PartitionData(

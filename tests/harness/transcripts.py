@@ -31,7 +31,7 @@ def played(stage: Stage, text: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def assert_is_what_happens(stage: Stage, path: Path) -> None:
+def assert_transcript_matches(stage: Stage, path: Path) -> None:
     """Assert that the transcript in `path` matches the actual output exactly."""
     expected = path.read_text()
     assert played(stage, expected) == expected

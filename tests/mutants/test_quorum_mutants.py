@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from harness.quorum_hosts import Violation
-from harness.quorum_weather import SHORT_LOGS, simulate, storm
+from harness.quorum_faults import SHORT_LOGS, simulate, storm
+from harness.simulated_quorum import Violation
 
 from minikafka.server.log.partition_log import PartitionLog
 from minikafka.server.raft_core.election_state import FILE_NAME, ElectionState

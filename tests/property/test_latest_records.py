@@ -15,7 +15,7 @@ from minikafka.server.coordinators.runtime.latest_records import (
     Entry,
     LatestRecords,
     PendingRecord,
-    UnopenedBatch,
+    UndecodedBatch,
 )
 
 NO_PRODUCER = -1
@@ -119,7 +119,7 @@ def replayed(entries: Sequence[Entry], committed: Sequence[int] = ()) -> Content
         if isinstance(entry, PendingRecord):
             records = [entry.record] if entry.producer_id in committed else []
         else:
-            records = decode_records(entry.batch) if isinstance(entry, UnopenedBatch) else [entry]
+            records = decode_records(entry.batch) if isinstance(entry, UndecodedBatch) else [entry]
         for record in records:
             assert record.key is not None
             contents[record.key] = record.value

@@ -15,7 +15,7 @@ from minikafka.protocol.messages.share_acknowledge import AcknowledgementBatch
 from minikafka.server.coordinators.share.state import StateBatch, combine
 from minikafka.server.replication.share.acknowledgements import AcknowledgeType
 from minikafka.server.replication.share.in_flight import FINISHED, RecordState
-from minikafka.server.replication.share.share_partition import Demand, SharePartition
+from minikafka.server.replication.share.share_partition import AcquireRequest, SharePartition
 from minikafka.server.settings.group_configs import DeliveryConfig
 
 SIZE, LOCK_MS, WINDOW = 120, 100, 25
@@ -69,7 +69,9 @@ class World:
         if offset is None or offset >= SIZE:
             return
         readable = [each for each in self.log if offset < each.stop][: random.randint(1, 8)]
-        demand = Demand(random.choice(MEMBERS), random.randint(1, 15), 5, random.random() < 0.5)
+        demand = AcquireRequest(
+            random.choice(MEMBERS), random.randint(1, 15), 5, random.random() < 0.5
+        )
         open_offsets = [n for n in sorted(self.real) if self._is_available(n)]
         start, end = self.partition.in_flight.start_offset, self.partition.in_flight.end_offset
         acquired = self.partition.acquire(

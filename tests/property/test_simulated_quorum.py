@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from harness.quorum_hosts import SimulatedNode, SimulatedQuorum, values
-from harness.quorum_weather import SHORT_LOGS, simulate, storm
+from harness.quorum_faults import SHORT_LOGS, simulate, storm
+from harness.simulated_quorum import SimulatedNode, SimulatedQuorum, values
 
 from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.protocol.messages.describe_quorum import (

@@ -42,7 +42,7 @@ PROBES = probes_of(
 BY_SETTING = {key: found for found in PROBES.values() for key in found.settings}
 ALL_PROBES = PROBES | probes_of(deployment, housekeeping)
 NOT_IN_KAFKA = {
-    "minikafka.log.format": "unit/node/test_log_of_a_process.py",
+    "minikafka.log.format": "unit/node/test_process_logging.py",
     "minikafka.log.level": "cluster/test_upgrade_while_running.py",
     "minikafka.metrics.host": "cluster/test_probes.py",
     "minikafka.metrics.port": "cluster/test_metrics.py",

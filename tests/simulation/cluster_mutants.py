@@ -292,7 +292,7 @@ def load_again_after_a_refused_write(patch: pytest.MonkeyPatch) -> None:
 
 def return_stale_log_end(patch: pytest.MonkeyPatch) -> None:
     """Make a new leader answer ListOffsets while its high watermark may still be stale."""
-    patch.setattr(offsets, "_lags_behind_its_epoch", lambda partition: False)
+    patch.setattr(offsets, "_high_watermark_lags", lambda partition: False)
 
 
 MUTANTS: dict[str, Mutant] = {

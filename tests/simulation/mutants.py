@@ -126,7 +126,7 @@ def never_truncate(patch: pytest.MonkeyPatch) -> None:
 def replace_missing_logs_with_empty_logs(patch: pytest.MonkeyPatch) -> None:
     """Create empty logs for replicas on a missing disk, and format its empty mount point."""
     patch.setattr(AbsentLogs, "find", lambda *_: None)
-    patch.setattr(log_directories, "names_a_directory", lambda directory: False)
+    patch.setattr(log_directories, "is_real_directory", lambda directory: False)
 
 
 def skip_log_start_checkpoint(patch: pytest.MonkeyPatch) -> None:

@@ -91,7 +91,7 @@ def time_out_late(original: Any, state: Any, unended: Any, decision: Any, now: A
 def forget_prepared_transactions(original: Any, shard: Any, now: Any) -> None:
     for name, transaction in shard.state.transactions.items():
         if transaction.is_ending:
-            del shard._unended[name]
+            del shard._unfinished[name]
     original(shard, now)
 
 

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from minikafka.operations import Survey, group_lags, offsets_at
-from minikafka.operations.roll_call import RollCall
+from minikafka.operations.liveness import LivenessCheck
 from minikafka.testing import Cluster
 from minikafka_client import LATEST, Admin, NewTopic, TopicPartition
 
@@ -14,7 +14,7 @@ HERE = TopicPartition("orders", 0)
 @asynccontextmanager
 async def hasty_survey(bootstrap: str) -> AsyncIterator[Survey]:
     async with Admin(bootstrap) as admin:
-        yield Survey(admin, 0.05, RollCall(lambda: Admin(bootstrap), 0.05))
+        yield Survey(admin, 0.05, LivenessCheck(lambda: Admin(bootstrap), 0.05))
 
 
 async def test_survey_waits_for_a_slow_cluster() -> None:

@@ -14,7 +14,7 @@ from minikafka.cli.connecting.client_configs import (
 from minikafka.cli.connecting.running import connected, run_async
 from minikafka.cli.exits import FAILED, OK, IncompleteError, ToolError, UsageError
 from minikafka.operations import Broker, Gap, OperationError, Survey, list_brokers
-from minikafka.operations.roll_call import RollCall
+from minikafka.operations.liveness import LivenessCheck
 from minikafka.wording import some_of
 from minikafka_client import Admin
 
@@ -66,7 +66,9 @@ def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
     """
     if "api_timeout_ms" in arguments:
         return Survey(admin, arguments["api_timeout_ms"] / 1000)
-    return Survey(admin, liveness=RollCall(lambda: Admin(bootstrap, **admin_arguments(arguments))))
+    return Survey(
+        admin, liveness=LivenessCheck(lambda: Admin(bootstrap, **admin_arguments(arguments)))
+    )
 
 
 def gap_lines(gaps: Iterable[Gap]) -> list[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from minikafka.protocol.acls import ResourceType
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
@@ -24,6 +24,6 @@ def cluster_operations(caller: Caller, *, asked: bool) -> int:
     """
     if not asked:
         return NOT_REQUESTED
-    if not caller.may(Right.DESCRIBE_CLUSTER):
+    if not caller.may(Permission.DESCRIBE_CLUSTER):
         return 0
     return caller.authorized_operations(ResourceType.CLUSTER)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.server.security.authorizer.rights import Right
+    from minikafka.server.security.authorizer.permissions import Permission
 
 logger = logging.getLogger("minikafka.authorizer")
 
@@ -28,14 +28,14 @@ class AuditLog:
         self._logged: set[str] = set()
         self._window_end = clock() + WINDOW_S
 
-    def denied(self, principal: str, host: str, right: Right, name: str) -> None:
+    def denied(self, principal: str, host: str, right: Permission, name: str) -> None:
         """Log that a principal was denied a permission on the resource `name`."""
         self._log_once(
             f"{principal!r} from {host} is denied {right.operation.name} on "
             f"{right.resource_type.name} {name[:_MAX_NAME]!r}"
         )
 
-    def too_early(self, principal: str) -> None:
+    def denied_before_acls_loaded(self, principal: str) -> None:
         """Log that a principal was denied because the controller has not loaded the ACLs yet.
 
         Voters that deny each other for this reason never elect a leader, so the message names the

@@ -38,7 +38,7 @@ from minikafka.server.controller_core.refusals import (
     refuse_reassignments,
 )
 from minikafka.server.controller_core.replicas import alter_partition, elections, reassignments
-from minikafka.server.security.authorizer.rights import ALTER_CONFIGS, Right
+from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -63,23 +63,27 @@ class Command(NamedTuple):
     decide: Callable[[ControllerState, Any, ControllerRequestContext], Decision[Any]]
     refusal: Refusal | None = None
     ignores_timeout: bool = False
-    needs: Sequence[Right] | None = None
-    checks: Sequence[Right] = ()
+    needs: Sequence[Permission] | None = None
+    checks: Sequence[Permission] = ()
 
 
-_OPERATOR: Final = (Right.ALTER_CLUSTER,)
-_NODE: Final = (Right.CLUSTER_ACTION,)
+_OPERATOR: Final = (Permission.ALTER_CLUSTER,)
+_NODE: Final = (Permission.CLUSTER_ACTION,)
 
 COMMANDS: Final[dict[ApiKey, Command]] = {
     ApiKey.CREATE_TOPICS: Command(
         topics.create_topics,
         refuse_each("topics", "topics", "name"),
-        checks=[Right.CREATE_IN_CLUSTER, Right.CREATE_TOPIC, Right.DESCRIBE_TOPIC_CONFIGS],
+        checks=[
+            Permission.CREATE_IN_CLUSTER,
+            Permission.CREATE_TOPIC,
+            Permission.DESCRIBE_TOPIC_CONFIGS,
+        ],
     ),
     ApiKey.DELETE_TOPICS: Command(
         topics.delete_topics,
         refuse_deletions,
-        checks=[Right.DELETE_IN_CLUSTER, Right.DELETE_TOPIC, Right.DESCRIBE_TOPIC],
+        checks=[Permission.DELETE_IN_CLUSTER, Permission.DELETE_TOPIC, Permission.DESCRIBE_TOPIC],
     ),
     ApiKey.CREATE_ACLS: Command(
         acls.create_acls, refuse_each("creations", "results"), needs=_OPERATOR
@@ -91,10 +95,10 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
     ApiKey.CREATE_PARTITIONS: Command(
         partitions.create_partitions,
         refuse_each("topics", "results", "name"),
-        checks=[Right.ALTER_TOPIC],
+        checks=[Permission.ALTER_TOPIC],
     ),
     ApiKey.CREATE_DELEGATION_TOKEN: Command(
-        delegation_tokens.create_delegation_token, checks=[Right.CREATE_TOKENS_OF_USER]
+        delegation_tokens.create_delegation_token, checks=[Permission.CREATE_TOKENS_OF_USER]
     ),
     ApiKey.RENEW_DELEGATION_TOKEN: Command(delegation_tokens.renew_delegation_token, needs=[]),
     ApiKey.EXPIRE_DELEGATION_TOKEN: Command(delegation_tokens.expire_delegation_token, needs=[]),
@@ -108,10 +112,10 @@ COMMANDS: Final[dict[ApiKey, Command]] = {
     ApiKey.LIST_PARTITION_REASSIGNMENTS: Command(
         reassignments.list_partition_reassignments,
         ignores_timeout=True,
-        needs=[Right.DESCRIBE_CLUSTER],
+        needs=[Permission.DESCRIBE_CLUSTER],
     ),
     ApiKey.ALTER_CLIENT_QUOTAS: Command(
-        client_quotas.alter_client_quotas, refuse_quotas, needs=[Right.ALTER_CLUSTER_CONFIGS]
+        client_quotas.alter_client_quotas, refuse_quotas, needs=[Permission.ALTER_CLUSTER_CONFIGS]
     ),
     ApiKey.ALTER_USER_SCRAM_CREDENTIALS: Command(
         scram_credentials.alter_user_scram_credentials, refuse_credentials, needs=_OPERATOR

@@ -26,7 +26,7 @@ from minikafka.server.metadata.image import (
     TOPIC_RESOURCE,
 )
 from minikafka.server.metadata.topic_names import illegal_name_reason
-from minikafka.server.security.authorizer.rights import ALTER_CONFIGS, right_on_configs
+from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, permission_for_configs
 from minikafka.server.settings.alter import (
     Alteration,
     Operation,
@@ -112,7 +112,7 @@ def _alter_all(
         try:
             if counts[key] > 1:
                 raise _invalid_request("Each resource must appear at most once.")
-            caller.require(*right_on_configs(ALTER_CONFIGS, *key))
+            caller.require(*permission_for_configs(ALTER_CONFIGS, *key))
             records += _alter(state, resource, operations(resource))
         except KafkaError as error:
             result.error_code, result.error_message = error.code, _error_message(error)

@@ -18,7 +18,7 @@ from minikafka.server.controller_core.replicas.placement import place_replicas
 from minikafka.server.metadata.snapshot import partition_record
 from minikafka.server.metadata.topic_image import PartitionImage
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -54,7 +54,7 @@ def create_partitions(
         try:
             if len(wanted) > 1:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
-            context.caller.require(Right.ALTER_TOPIC, name)
+            context.caller.require(Permission.ALTER_TOPIC, name)
             added = _more_partitions(state, wanted[0], RECORDS_PER_REQUEST - len(records))
             context.charge(len(added))
         except KafkaError as error:

@@ -38,7 +38,7 @@ from minikafka.server.controller_core.partitions import (
 from minikafka.server.controller_core.replicas.elr_safety import elr_records
 from minikafka.server.metadata.image import TOPIC_RESOURCE
 from minikafka.server.metadata.topic_names import METADATA_TOPIC, illegal_name_reason
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.describe import describe_new_topic
 from minikafka.server.settings.topic import validate_topic_configs
@@ -87,12 +87,14 @@ def create_topics(
 
 
 def _may_create(caller: Caller, name: str) -> bool:
-    return caller.may(Right.CREATE_IN_CLUSTER) or not caller.denial(Right.CREATE_TOPIC, name)
+    return caller.may(Permission.CREATE_IN_CLUSTER) or not caller.denial(
+        Permission.CREATE_TOPIC, name
+    )
 
 
 def _as_shown_to(caller: Caller, result: CreatableTopicResult) -> CreatableTopicResult:
     """Remove the configs from `result` if the caller is not allowed to describe them (KIP-525)."""
-    if result.error_code or caller.may(Right.DESCRIBE_TOPIC_CONFIGS, result.name):
+    if result.error_code or caller.may(Permission.DESCRIBE_TOPIC_CONFIGS, result.name):
         return result
     return CreatableTopicResult(
         name=result.name,
@@ -341,21 +343,21 @@ def _topic_to_delete(
     that permission does not learn whether a name exists. Raises `UNKNOWN_TOPIC_OR_PARTITION`,
     `UNKNOWN_TOPIC_ID` or `TOPIC_AUTHORIZATION_FAILED`.
     """
-    may_delete_all = caller.may(Right.DELETE_IN_CLUSTER)
+    may_delete_all = caller.may(Permission.DELETE_IN_CLUSTER)
     if result.name is None:
         topic = state.image.topics_by_id.get(result.topic_id)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        if caller.may(Right.DESCRIBE_TOPIC, topic.name):
+        if caller.may(Permission.DESCRIBE_TOPIC, topic.name):
             result.name = topic.name
     else:
         if not may_delete_all:
-            caller.require(Right.DESCRIBE_TOPIC, result.name)
+            caller.require(Permission.DESCRIBE_TOPIC, result.name)
         topic = state.image.topics.get(result.name)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     if not may_delete_all:
-        caller.require(Right.DELETE_TOPIC, topic.name)
+        caller.require(Permission.DELETE_TOPIC, topic.name)
     return topic
 
 

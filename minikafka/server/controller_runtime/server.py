@@ -65,7 +65,7 @@ class ControllerServer:
 
         The controller registers itself in the background once there is a leader.
         """
-        await self.listeners.take_ports(self._settings.controller_listeners())
+        await self.listeners.bind_ports(self._settings.controller_listeners())
         endpoints = self.listeners.of_controller()
         await self._quorum.start([endpoint[:3] for endpoint in endpoints])
         self._liveness.begin(self._quorum.image)

@@ -15,7 +15,7 @@ from typing import Generic, TypeVar, cast, overload
 from minikafka.protocol.apis import ADVERTISED_BROKER, ADVERTISED_CONTROLLER, ApiKey
 from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError, UnencodableMessage
 from minikafka.protocol.types import Message
-from minikafka.runtime.slices import at_once
+from minikafka.runtime.slices import run_to_completion
 from minikafka.server.broker_services.node_services import BrokerServices, ControllerServices
 from minikafka.server.dispatch.context import ControllerContext, NodeContext, RequestContext
 from minikafka.server.dispatch.handlers import Api, error_response, respond
@@ -149,7 +149,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         try:
             result = api.handler(context, request)
             if isinstance(result, Generator):
-                result = at_once(result)
+                result = run_to_completion(result)
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:

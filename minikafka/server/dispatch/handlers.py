@@ -36,7 +36,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError, ProtocolError
 from minikafka.protocol.types import Message
 from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import NodeContext
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 logger = logging.getLogger("minikafka.api")
 
@@ -51,7 +51,7 @@ Codec = tuple[Decode[Message], Encode, int, int]
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
-_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Right, ...]]] = {}
+_registered: dict[tuple[ApiKey, str], tuple[Handler, Refusal, tuple[Permission, ...]]] = {}
 _NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
     ResourceType.CLUSTER: lambda request: CLUSTER_NAME,
     ResourceType.GROUP: attrgetter("group_id"),
@@ -74,8 +74,8 @@ def refuse_with_error_code(context: NodeContext, request: Message, error: KafkaE
 def handles(
     *keys: ApiKey,
     refusal: Refusal = refuse_with_error_code,
-    needs: Sequence[Right] | None = None,
-    checks: Sequence[Right] = (),
+    needs: Sequence[Permission] | None = None,
+    checks: Sequence[Permission] = (),
 ) -> Callable[[Handler], Handler]:
     """Register the decorated function as its module's handler for the APIs in `keys`.
 
@@ -99,7 +99,7 @@ def handles(
     return register
 
 
-def _guarded(handler: Handler, needs: Sequence[Right]) -> Handler:
+def _guarded(handler: Handler, needs: Sequence[Permission]) -> Handler:
     named = [(right, _NAMED_BY[right.resource_type]) for right in needs]
 
     def guarded(context: NodeContext, request: Message) -> Result:

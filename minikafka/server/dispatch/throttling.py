@@ -22,7 +22,7 @@ from minikafka.server.quotas.lookup import (
 )
 from minikafka.server.quotas.meters import Meters
 from minikafka.server.quotas.rates import Rate, Window
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     import asyncio
@@ -168,7 +168,7 @@ class MeteredContext(RequestContext):
         (rate, limit), now_ms = found, self.now_ms()
         wait_ms = rate.throttle_time_ms(limit, now_ms, size_bytes)
         self._throttler.mute(self.exchange.connection, wait_ms)
-        if wait_ms and not rate.is_fresh(now_ms):
+        if wait_ms and not rate.is_idle(now_ms):
             return False
         rate.record(size_bytes, now_ms)
         return True
@@ -196,7 +196,7 @@ def _is_exempt(context: RequestContext, request: Any) -> bool:
     if context.api_key == ApiKey.API_VERSIONS:
         connection = context.exchange.connection
         return connection.security.sasl is not None and connection.principal == ANONYMOUS
-    return _is_between_brokers(context, request) and context.caller.may(Right.CLUSTER_ACTION)
+    return _is_between_brokers(context, request) and context.caller.may(Permission.CLUSTER_ACTION)
 
 
 def _is_between_brokers(context: RequestContext, request: Any) -> bool:

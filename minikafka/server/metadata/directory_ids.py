@@ -15,7 +15,7 @@ MIGRATING = UUID(int=2)
 RESERVED_COUNT = 100
 
 
-def names_a_directory(directory: UUID | None) -> bool:
+def is_real_directory(directory: UUID | None) -> bool:
     """Return whether `directory` identifies a real directory rather than a reserved value."""
     return directory is not None and directory.int >= RESERVED_COUNT
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from minikafka.server.dispatch.dispatcher import Dispatcher
+    from minikafka.server.dispatch.dispatcher import BrokerDispatcher
     from minikafka.server.network.listeners import Listeners
     from minikafka.server.raft_runtime.manager import RaftManager
 
@@ -49,7 +49,7 @@ class NodeStatus:
         self.phase = Phase.OPENING
         self.watchers: list[Callable[[Phase], None]] = []
         self.quorum: RaftManager | None = None
-        self.dispatcher: Dispatcher | None = None
+        self.dispatcher: BrokerDispatcher | None = None
         self.listeners: list[Listeners] = []
 
     def enter(self, phase: Phase) -> None:

@@ -85,7 +85,7 @@ class Listeners:
             name for name, each in self._security_of.items() if not self._security.follows(each)
         ]
 
-    async def take_ports(self, listeners: Iterable[Listener]) -> None:
+    async def bind_ports(self, listeners: Iterable[Listener]) -> None:
         """Bind the listeners' ports without accepting connections yet. Raises `ListenError`."""
         for listener in listeners:
             try:

@@ -34,7 +34,7 @@ from minikafka.server.controller_core.controller import ClusterController
 from minikafka.server.controller_runtime.node_to_controller import NodeToControllerChannel
 from minikafka.server.controller_runtime.quorum_controller import ACTIVATE_TASK
 from minikafka.server.controller_runtime.server import ControllerServer, wait_for_leader
-from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.log.errors import CorruptLogError, LogDirectoryError
 from minikafka.server.metadata.image import MetadataImage
 from minikafka.server.metrics.status import NodeStatus, Phase
@@ -100,7 +100,7 @@ class Broker:
         random: Random,
         metadata_disk: Disk | None = None,
         age_clock: AgeClock | None = None,
-        intercept: Callable[[Dispatcher], Interceptor] | None = None,
+        intercept: Callable[[BrokerDispatcher], Interceptor] | None = None,
     ) -> None:
         """Create a node without starting it.
 

@@ -16,7 +16,7 @@ from minikafka.runtime.parent import parent_to_follow
 from minikafka.server.log.checkpoints import META_PROPERTIES
 from minikafka.server.node.banner import banner, ready_line
 from minikafka.server.node.command_line import HELP, CommandLine, UsageError, parse_command_line
-from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.node.configuration_files import read_properties
 from minikafka.server.node.log_output import set_up_logging
 from minikafka.server.node.process import Announcement, run_broker
@@ -93,7 +93,7 @@ def _usage_error(text: str) -> int:
     return USAGE_ERROR
 
 
-def _load(line: CommandLine) -> Loaded:
+def _load(line: CommandLine) -> LoadedConfig:
     """Load the settings from all sources, on top of the defaults implied by the command line."""
     from_file = None if line.file is None else read_properties(line.file)
     defaults = dict(ALONE) if from_file is None else {}
@@ -108,7 +108,7 @@ def _load(line: CommandLine) -> Loaded:
     return loaded
 
 
-def _names_a_directory(loaded: Loaded) -> bool:
+def _names_a_directory(loaded: LoadedConfig) -> bool:
     return "log.dirs" in loaded.values or "log.dir" in loaded.values
 
 
@@ -119,7 +119,7 @@ def _temporary_directory(cleanup: ExitStack) -> str:
     return cleanup.enter_context(TemporaryDirectory(prefix="minikafka-"))
 
 
-def _warn_of_unknown(loaded: Loaded) -> None:
+def _warn_of_unknown(loaded: LoadedConfig) -> None:
     for key, meant in loaded.unknown:
         if is_removed(key):
             _LOG.warning("ignoring setting %s, which was removed in Kafka 4", key)
@@ -129,7 +129,7 @@ def _warn_of_unknown(loaded: Loaded) -> None:
             _LOG.warning("ignoring unknown setting %s", key)
 
 
-def _warn_of_unresolved_references(loaded: Loaded) -> None:
+def _warn_of_unresolved_references(loaded: LoadedConfig) -> None:
     if "config.providers" not in loaded.values:
         return
     for key, value in loaded.values.items():

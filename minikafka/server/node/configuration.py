@@ -12,7 +12,7 @@ from minikafka.server.settings.environment import from_environment
 from minikafka.server.settings.properties import PropertiesError
 
 
-class Loaded(NamedTuple):
+class LoadedConfig(NamedTuple):
     """A node's raw setting values, before they are validated.
 
     Attributes:
@@ -54,7 +54,7 @@ def load(
     overrides: Iterable[str] = (),
     environ: Mapping[str, str] | None = None,
     defaults: Mapping[str, str] | None = None,
-) -> Loaded:
+) -> LoadedConfig:
     """Merge `defaults`, the file, the environment and the overrides. Later sources win.
 
     `from_file` holds the contents of server.properties, or None if no file was given. Raises
@@ -69,15 +69,15 @@ def load(
         _require_settings(given)
     values = {**(defaults or {}), **given}
     resolved, references = _without_references(values, environ or {})
-    return Loaded(resolved, unknown_keys(values) + misspelt, references)
+    return LoadedConfig(resolved, unknown_keys(values) + misspelt, references)
 
 
-def load_file(path: str, environ: Mapping[str, str]) -> Loaded:
+def load_file(path: str, environ: Mapping[str, str]) -> LoadedConfig:
     """Load only a server.properties file. `environ` is used only to resolve references."""
     from_file = read_properties(path)
     _require_settings(from_file)
     resolved, references = _without_references(from_file, environ)
-    return Loaded(resolved, unknown_keys(from_file), references)
+    return LoadedConfig(resolved, unknown_keys(from_file), references)
 
 
 def _require_settings(given: Mapping[str, str]) -> None:

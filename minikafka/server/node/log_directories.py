@@ -15,7 +15,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.server.log.directory import LogDirectory
-from minikafka.server.metadata.directory_ids import names_a_directory
+from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.raft_runtime.storage import Storage, StorageError, format_directory
 from minikafka.server.replication.replica_manager import ReplicaManager
 from minikafka.server.replication.storage.log_cleaner import LogCleaner
@@ -104,7 +104,7 @@ class LogDirectories:
             return
         here = {*self.online_directory_ids(), *(m.directory_id for m in self._unformatted.values())}
         count = sum(
-            names_a_directory(directory) and directory not in here
+            is_real_directory(directory) and directory not in here
             for _, _, partition in image.partitions()
             if (directory := partition.directory_of(self._settings.node_id)) is not None
         )

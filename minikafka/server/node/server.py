@@ -11,7 +11,7 @@ from minikafka.runtime.entropy import random_uuid
 from minikafka.runtime.tasks import Scope
 from minikafka.server.api.served_apis import SERVED
 from minikafka.server.broker_services.node_services import BrokerServices
-from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.metadata.features import available_upgrades
 from minikafka.server.metadata.image import NO_LEADER
 from minikafka.server.metrics.status import Phase
@@ -71,7 +71,7 @@ class BrokerServer:
         scope: Scope,
         dynamic_config: DynamicBrokerConfig,
         status: NodeStatus,
-        intercept: Callable[[Dispatcher], Interceptor] | None,
+        intercept: Callable[[BrokerDispatcher], Interceptor] | None,
     ) -> None:
         self._settings = settings
         self._quorum = quorum
@@ -114,7 +114,7 @@ class BrokerServer:
         `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
         """
         quorum, lifecycle = self._quorum, self._lifecycle
-        await self.listeners.take_ports(self._settings.broker_listeners())
+        await self.listeners.bind_ports(self._settings.broker_listeners())
         quorum.on_publish(lifecycle.publish)
         quorum.on_leader_change(lambda leader_id, epoch: lifecycle.send_heartbeat_now())
         self._status.enter(Phase.REGISTERING)
@@ -140,7 +140,7 @@ class BrokerServer:
             purgatory=self._purgatory,
             **node_arguments,
         )
-        dispatcher = self._status.dispatcher = Dispatcher(services, SERVED)
+        dispatcher = self._status.dispatcher = BrokerDispatcher(services, SERVED)
         coordinators = (services.groups, services.transactions, services.share_coordinators)
         for each in coordinators:
             quorum.on_publish(each.publish)

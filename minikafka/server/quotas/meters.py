@@ -41,7 +41,7 @@ class Meters(Generic[M]):
             meters.move_to_end(quota.group)
         else:
             while meters and (
-                len(meters) >= METERS_MAX or next(iter(meters.values())).is_fresh(now_ms)
+                len(meters) >= METERS_MAX or next(iter(meters.values())).is_idle(now_ms)
             ):
                 meters.popitem(last=False)
             meters[quota.group] = self._new_meter(self.window)

@@ -46,7 +46,7 @@ class Rate:
         samples[-1].amount += amount
         samples[-1].last_ms = now_ms
 
-    def is_fresh(self, now_ms: int) -> bool:
+    def is_idle(self, now_ms: int) -> bool:
         """Discard expired samples, and return whether no recorded usage remains."""
         samples = self._samples
         while samples and now_ms - samples[0].last_ms >= self._window.whole_ms:
@@ -59,7 +59,7 @@ class Rate:
         `more` is additional usage to include without recording it.
         """
         count, sample_ms = self._window
-        elapsed_ms = 0 if self.is_fresh(now_ms) else now_ms - self._samples[0].began_ms
+        elapsed_ms = 0 if self.is_idle(now_ms) else now_ms - self._samples[0].began_ms
         elapsed_ms += max(count - 1 - elapsed_ms // sample_ms, 0) * sample_ms
         used = more + sum(sample.amount for sample in self._samples)
         return _bounded(1000 * used / limit - elapsed_ms)
@@ -80,7 +80,7 @@ class TokenBucket:
         self._spent = self._missing(limit, now_ms) + amount
         self._limit, self._spent_at_ms = limit, now_ms
 
-    def is_fresh(self, now_ms: int) -> bool:
+    def is_idle(self, now_ms: int) -> bool:
         """Return whether the bucket has refilled completely."""
         return not self._missing(self._limit, now_ms)
 

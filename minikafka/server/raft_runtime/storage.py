@@ -218,10 +218,12 @@ def is_sole_voter(settings: BrokerSettings) -> bool:
     voters = settings.controller_quorum_voters
     if voters:
         return [voter.id for voter in voters] == [settings.node_id]
-    return all(map(OwnAddress(settings).is_meant, settings.controller_quorum_bootstrap_servers))
+    return all(
+        map(OwnControllerAddresses(settings).matches, settings.controller_quorum_bootstrap_servers)
+    )
 
 
-class OwnAddress:
+class OwnControllerAddresses:
     """Recognizes the addresses by which a configuration file may refer to this node's controller.
 
     Kafka's sample configuration, for example, lists the node itself as a bootstrap server.
@@ -235,7 +237,7 @@ class OwnAddress:
         self._hosts = {listener.host for listener in (*own, *advertised)}
         self._hosts |= {"localhost", "127.0.0.1", "::1", socket.gethostname()}
 
-    def is_meant(self, server: str) -> bool:
+    def matches(self, server: str) -> bool:
         """Return whether `server`, given as `host:port`, refers to this node's controller."""
         address = parse_host_and_port(server)
         return address is not None and address[0] in self._hosts and address[1] in self._ports

@@ -19,7 +19,7 @@ from minikafka.server.replication.fetched_partitions import CONSUMER
 from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.leader.nearest_replica import NO_PREFERENCE, nearest_replica
 from minikafka.server.replication.partition import NO_EPOCH, Partition
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.log.transaction_index import AbortedTransaction
@@ -151,7 +151,7 @@ class PartitionReader:
             elif not fetch.topic:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
         if params.caller is not None and params.replica_id == CONSUMER:
-            params.caller.require(Right.READ_TOPIC, fetch.topic)
+            params.caller.require(Permission.READ_TOPIC, fetch.topic)
         partition = self.replicas.partition(fetch.topic, fetch.index)
         if fetch.topic_id.int not in (0, partition.topic_id.int):
             raise KafkaError(ErrorCode.INCONSISTENT_TOPIC_ID)

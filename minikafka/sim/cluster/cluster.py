@@ -26,7 +26,7 @@ from minikafka.sim.loop import SimLoop
 from minikafka.sim.node import BrokerNode
 
 LIMIT_S: Final = 400.0
-SETTLES_S: Final = 20.0
+RECOVERY_TIMEOUT_S: Final = 20.0
 """The time within which the cluster must recover after the faults.
 
 The limit is shorter than the default timeouts of 30 s, so a needless wait for one of those timeouts
@@ -128,8 +128,8 @@ class SimCluster:
     async def recover(self) -> None:
         """Wait until every partition has a leader, a full ISR and identical replicas."""
         await self.until(_SHUTDOWN_TIMEOUT_S, self._describe_stopping)
-        await self.until(SETTLES_S, self.describe_unavailable)
-        await self.until(SETTLES_S, self._describe_lagging)
+        await self.until(RECOVERY_TIMEOUT_S, self.describe_unavailable)
+        await self.until(RECOVERY_TIMEOUT_S, self._describe_lagging)
 
     def connect(self, clients: list[str]) -> None:
         """Register the client machines whose links faults may cut, and set the network jitter."""
@@ -212,7 +212,7 @@ class SimCluster:
             waiting = self.loop.waiting()
             self.findings.violate(AVAILABLE, f"after {at_most_s:g} s, {message}: {waiting}")
 
-    def who_is_down(self) -> str:
+    def describe_down_nodes(self) -> str:
         """Describe the nodes that are starting, stopping or down. Return "" if all are serving."""
         down = [node_id for node_id, node in self.nodes.items() if not node.is_serving]
         return f"nodes {down} are down" if down else ""

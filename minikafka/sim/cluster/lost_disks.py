@@ -18,7 +18,7 @@ from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.server.raft_runtime.committed import COMMITTED_FILE, CONFLICT_FILE
 from minikafka.sim.cluster import findings
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
-from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.metadata_checker import DIRECTORY
 from minikafka.sim.cluster.parameters import ClusterParameters, Random
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT, TOPOLOGIES
@@ -192,7 +192,9 @@ class LostDisksScenario:
 
         if brokers:
             task = self._cluster.loop.machine(f"{prefix} creator").start(create)
-            await self._cluster.within(SETTLES_S, [task], "the topics have not been created")
+            await self._cluster.within(
+                RECOVERY_TIMEOUT_S, [task], "the topics have not been created"
+            )
         await asyncio.sleep(0.5 + 3 * self._random())
         return set(names)
 
@@ -207,7 +209,7 @@ class LostDisksScenario:
             return f"nodes {waiting} have not started" if waiting else ""
 
         self._start_soon(node_ids)
-        await self._cluster.until(SETTLES_S, describe_starting)
+        await self._cluster.until(RECOVERY_TIMEOUT_S, describe_starting)
 
     async def _stop(self, node_ids: Collection[int]) -> None:
         """Stop each node by a randomly chosen method: graceful shutdown, kill or power loss."""
@@ -229,7 +231,7 @@ class LostDisksScenario:
                 else f"the nodes do not all have the original topics: {known}"
             )
 
-        await self._cluster.until(SETTLES_S, describe_differences)
+        await self._cluster.until(RECOVERY_TIMEOUT_S, describe_differences)
 
     def _known_topics(self, node_id: int) -> set[str] | None:
         """Return the node's topics, or None unless it is serving and has caught up with a

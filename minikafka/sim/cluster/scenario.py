@@ -21,7 +21,7 @@ from minikafka.sim.cluster.clients import (
     Reader,
     Writer,
 )
-from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.final_state import offsets_of, read_all
 from minikafka.sim.cluster.parameters import FAULTS, ClusterParameters, random_parameters
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
@@ -53,22 +53,24 @@ class ClusterScenario:
         early = loop.stream("early").random() < 0.2
         creating = self._start(self._make(Creator, "creator"))
         if not early:
-            await cluster.within(SETTLES_S, [creating], "the topics have not been created")
+            await cluster.within(RECOVERY_TIMEOUT_S, [creating], "the topics have not been created")
         injecting = loop.create_task(cluster.fault_injector.run(schedule))
         tasks = [self._start(app) for app in applications]
         await injecting
         loop.note("calm")
         for app in applications:
             app.stop()
-        await cluster.within(SETTLES_S, [creating, *tasks], "some clients have not finished")
+        await cluster.within(
+            RECOVERY_TIMEOUT_S, [creating, *tasks], "some clients have not finished"
+        )
         await cluster.recover()
         if self._single_broker is not None:
             self._single_broker.crash_before_final_check()
-            await cluster.until(SETTLES_S, cluster.who_is_down)
+            await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
         # Reading a broken cluster takes long and adds little. A single broker is quick to read.
         if not cluster.findings.violations or self._single_broker is not None:
             last = loop.machine("last").start(self._compare)
-            await cluster.within(SETTLES_S, [last], "the logs cannot be read")
+            await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
 
     async def _compare(self) -> None:
         for plan in self._cluster.parameters.topics:

@@ -9,7 +9,7 @@ from typing import Final, Literal
 from minikafka.server.log.checkpoints import META_PROPERTIES, MetaProperties
 from minikafka.sim.cluster.client_history import ClientHistory, RecordPosition, name_of
 from minikafka.sim.cluster.clients import API_TIMEOUT_MS
-from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.parameters import ClusterParameters, Random
 from minikafka.sim.node import LOG_DIR, SECOND_LOG_DIR
 from minikafka_client import Admin
@@ -126,7 +126,9 @@ class SingleBroker:
         """Start the broker once or twice without its second disk, then mount the disk again."""
         # Before the first topic exists, the disk may be unformatted, and the broker cannot miss it.
         image = self._cluster.metadata.image
-        await self._cluster.until(SETTLES_S, lambda: "" if image.topics else "no topic exists")
+        await self._cluster.until(
+            RECOVERY_TIMEOUT_S, lambda: "" if image.topics else "no topic exists"
+        )
         async with self._disk_swap:
             await self._kill_when_running()
             if not self._is_second_disk_in_use():

@@ -7,7 +7,7 @@ from typing import Final
 
 from minikafka.server.metadata.topic_names import SHARE_GROUP_STATE_TOPIC
 from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
 from minikafka.sim.loop import simulation
 from minikafka.sim.queues.context import ClientMain, QueueContext, keep_running
@@ -50,7 +50,7 @@ async def _run(context: QueueContext, schedule: list[Fault]) -> None:
     cluster.fault_injector.workload_faults = operator.faults
     cluster.connect(list(client_mains))
     await cluster.start(_STAGGER_S)
-    await cluster.until(SETTLES_S, cluster.who_is_down)
+    await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
     await operator.set_up()
     feeding = loop.machine("feeder").start(Feeder(context).run)
     clients = [loop.create_task(keep_running(context, *each)) for each in client_mains.items()]
@@ -60,12 +60,12 @@ async def _run(context: QueueContext, schedule: list[Fault]) -> None:
     )
     await asyncio.sleep(_AFTER_FAULTS_S)
     context.faults_are_over = True
-    await cluster.within(SETTLES_S, [feeding], "jobs cannot be written")
+    await cluster.within(RECOVERY_TIMEOUT_S, [feeding], "jobs cannot be written")
     await cluster.recover()
-    await cluster.until(SETTLES_S, context.queue.describe_unfinished)
-    await cluster.until(SETTLES_S, context.tasks.describe_unconverged)
+    await cluster.until(RECOVERY_TIMEOUT_S, context.queue.describe_unfinished)
+    await cluster.until(RECOVERY_TIMEOUT_S, context.tasks.describe_unconverged)
     context.is_over = True
-    await cluster.within(SETTLES_S, clients, "some clients have not exited")
+    await cluster.within(RECOVERY_TIMEOUT_S, clients, "some clients have not exited")
     states = cluster.metadata.image.topics.get(SHARE_GROUP_STATE_TOPIC)
     if states is not None and cluster.partitions.log((states.topic_id, 0)).deleted_end:
         cluster.findings.reach("state log pruned")

@@ -7,7 +7,7 @@ from typing import Final
 
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
 from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.final_state import read_all
 from minikafka.sim.cluster.parameters import FAULTS, random_parameters
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
@@ -34,13 +34,13 @@ async def _run(cluster: SimCluster, checker: AuthorizationChecker, schedule: lis
     cluster.connect([client.name for client in clients])
     await cluster.start(_STAGGER_S)
     creating = loop.machine(creator.name).start(creator.create_topics)
-    await cluster.within(SETTLES_S, [creating], "the topics have not been created")
+    await cluster.within(RECOVERY_TIMEOUT_S, [creating], "the topics have not been created")
     tasks = [loop.machine(client.name).start(client.run) for client in clients]
     await cluster.fault_injector.run(schedule)
     await cluster.recover()
     for client in clients:
         client.stop()
-    await cluster.within(SETTLES_S, tasks, "some clients have not finished")
+    await cluster.within(RECOVERY_TIMEOUT_S, tasks, "some clients have not finished")
 
     async def compare() -> None:
         for topic in TOPICS:
@@ -48,7 +48,7 @@ async def _run(cluster: SimCluster, checker: AuthorizationChecker, schedule: lis
 
     if not cluster.findings.violations:
         last = loop.machine("last").start(compare)
-        await cluster.within(SETTLES_S, [last], "the logs cannot be read")
+        await cluster.within(RECOVERY_TIMEOUT_S, [last], "the logs cannot be read")
 
 
 def run_rights(

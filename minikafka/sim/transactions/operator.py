@@ -23,7 +23,7 @@ from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from minikafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from minikafka.server.metadata.features import TRANSACTION_VERSION
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
-from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.fault_injector import WorkloadFault
 from minikafka.sim.cluster.parameters import Random
 from minikafka.sim.transactions.client import Call, ProtocolClient
@@ -101,7 +101,7 @@ class Operator:
         for node in self._cluster.nodes.values():
             node.stop()
             await node.down.wait()
-            await self._cluster.until(SETTLES_S, self._cluster.who_is_down)
+            await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)
 
     async def _change_transaction_version(self, random: Random) -> None:
         """Downgrade the feature `transaction.version`, and then upgrade it again."""

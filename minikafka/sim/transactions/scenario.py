@@ -12,7 +12,7 @@ from typing import Any, Final
 from minikafka.server.coordinators.transaction import initialization
 from minikafka.server.coordinators.transaction.transaction import Transaction
 from minikafka.sim.cluster import findings
-from minikafka.sim.cluster.cluster import LIMIT_S, SETTLES_S, ClusterOutcome, SimCluster
+from minikafka.sim.cluster.cluster import LIMIT_S, RECOVERY_TIMEOUT_S, ClusterOutcome, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import Random, between
 from minikafka.sim.cluster.schedule import Fault, draw_schedule
@@ -70,7 +70,7 @@ class TransactionScenario:
         machines = [f"p{slot}" for slot in range(len(service.workload.versions))]
         cluster.connect(machines)
         await cluster.start(_STAGGER_S)
-        await cluster.until(SETTLES_S, cluster.who_is_down)
+        await cluster.until(RECOVERY_TIMEOUT_S, cluster.describe_down_nodes)
         await self._operator.create_topics(
             {INPUT: (INPUT_PARTITIONS, 1), OUTPUT: (OUTPUT_PARTITIONS, -1)}
         )
@@ -83,15 +83,15 @@ class TransactionScenario:
             asyncio.sleep(cluster.parameters.faults_for_s),
         )
         service.faults_are_over = True
-        await cluster.within(SETTLES_S, service.tasks, "some clients have not finished")
+        await cluster.within(RECOVERY_TIMEOUT_S, service.tasks, "some clients have not finished")
         settling = loop.machine("members").start(self._settle_group)
-        await cluster.within(SETTLES_S, [settling], "the group has unassigned partitions")
-        await cluster.until(SETTLES_S, self._stable_offsets.describe_unstable)
+        await cluster.within(RECOVERY_TIMEOUT_S, [settling], "the group has unassigned partitions")
+        await cluster.until(RECOVERY_TIMEOUT_S, self._stable_offsets.describe_unstable)
         await cluster.recover()
         if not cluster.findings.violations:
             self.transactions.check_final_state()
             last = loop.machine("last").start(self._read_everything)
-            await cluster.within(SETTLES_S, [last], "records or offsets cannot be read")
+            await cluster.within(RECOVERY_TIMEOUT_S, [last], "records or offsets cannot be read")
 
     async def _aim(self, random: Random) -> None:
         if random() < 0.5:

@@ -58,7 +58,7 @@ class StableOffsetChecker:
     def _is_disturbed(self) -> bool:
         cluster = self._cluster
         return cluster.fault_injector.was_active_since(cluster.loop.now - _INTERVAL_S) or bool(
-            cluster.who_is_down() or cluster.describe_unavailable()
+            cluster.describe_down_nodes() or cluster.describe_unavailable()
         )
 
     def _check(self, partition: str, last_stable_offset: int) -> None:

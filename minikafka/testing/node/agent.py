@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from minikafka.runtime.entropy import random_source
 from minikafka.server.coordinators.runtime.coordinator_runtime import partition_for
-from minikafka.server.dispatch.dispatcher import Dispatcher, Interceptor
+from minikafka.server.dispatch.dispatcher import BrokerDispatcher, Interceptor
 from minikafka.server.node.broker import Broker
 from minikafka.server.node.server import StartError
 from minikafka.testing.errors import ClusterError, NotReadyError
@@ -111,7 +111,7 @@ class Agent:
         self._is_serving = True
         self.set_first_leader_epoch(self._first_leader_epoch)
 
-    def _intercept(self, dispatcher: Dispatcher) -> Interceptor:
+    def _intercept(self, dispatcher: BrokerDispatcher) -> Interceptor:
         services, connections = dispatcher.services, ConnectionTracker()
         positions = Positions(services.replicas)
         self._clock.replicas = services.replicas

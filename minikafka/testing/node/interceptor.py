@@ -17,7 +17,7 @@ from minikafka.records.compression import Codec, compress
 from minikafka.records.errors import MissingExtraError
 from minikafka.runtime.disk import FileRegion
 from minikafka.server.dispatch.context import RequestContext
-from minikafka.server.dispatch.dispatcher import Dispatcher
+from minikafka.server.dispatch.dispatcher import BrokerDispatcher
 from minikafka.server.dispatch.handlers import Api
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC
 from minikafka.server.network.client_connection import ClientConnection
@@ -48,7 +48,7 @@ class RequestFilters:
 
     def __init__(
         self,
-        dispatcher: Dispatcher,
+        dispatcher: BrokerDispatcher,
         metadata: Metadata,
         events: EventLog,
         *,
@@ -66,7 +66,7 @@ class RequestFilters:
         self._filters = (*filters, faults.filter)
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
-        """Filter a request and pass what remains of it to `Dispatcher.handle`."""
+        """Filter a request and pass what remains of it to `BrokerDispatcher.handle`."""
         if context.listener not in CLIENT_LISTENERS:
             self._dispatcher.handle(api, context, request)
             return

@@ -17,7 +17,7 @@ from typing import Final
 from minikafka.protocol.apis import ApiKey
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.metadata.topic_names import illegal_name_reason
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.testing.ipc.shared_files import EventLog
 from minikafka.testing.node.call import Call
 from minikafka.testing.node.network import Network
@@ -88,6 +88,6 @@ def _creatable(topics: Iterable[str], context: RequestContext) -> list[str]:
     if not services.settings.auto_create_topics_enable:
         return []
     missing = {topic for topic in topics if topic not in services.image.topics}
-    if not context.caller.may(Right.CREATE_IN_CLUSTER):
-        missing = {topic for topic in missing if context.caller.may(Right.CREATE_TOPIC, topic)}
+    if not context.caller.may(Permission.CREATE_IN_CLUSTER):
+        missing = {topic for topic in missing if context.caller.may(Permission.CREATE_TOPIC, topic)}
     return sorted(topic for topic in missing if illegal_name_reason(topic) is None)

@@ -22,7 +22,7 @@ from pathlib import Path
 
 import pytest
 from harness.controller_world import HEARTBEAT_MS, ControllerWorld
-from harness.transcripts import assert_is_what_happens
+from harness.transcripts import assert_transcript_matches
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.metadata.topic_image import NO_LEADER, PartitionImage
@@ -183,7 +183,7 @@ def _list(ids: list[int]) -> str:
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path) -> None:
-    assert_is_what_happens(Stage(), path)
+    assert_transcript_matches(Stage(), path)
 
 
 def test_there_are_transcripts() -> None:

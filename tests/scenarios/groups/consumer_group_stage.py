@@ -7,7 +7,7 @@
 The output of each command is the records that the coordinator wrote, and its response.
 """
 
-from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.loop import SimLoop
@@ -44,7 +44,7 @@ class ConsumerGroupStage:
 
     async def _topic(self, partitions: str) -> None:
         await self._cluster.start(0.01)
-        await self._cluster.until(SETTLES_S, self._cluster.who_is_down)
+        await self._cluster.until(RECOVERY_TIMEOUT_S, self._cluster.describe_down_nodes)
         await Operator(self._cluster).create_topics({"t": (int(partitions), 1)})
 
     async def _heartbeat(self, name: str) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from harness.transcripts import assert_is_what_happens
+from harness.transcripts import assert_transcript_matches
 from scenarios.groups.consumer_group_stage import ConsumerGroupStage
 from scenarios.groups.group_stage import Stage
 
@@ -22,9 +22,9 @@ TRANSCRIPTS = sorted(HERE.glob("*.txt"))
 def test_transcript_matches_the_actual_output(path: Path) -> None:
     if path.stem.startswith("kip848"):
         with simulation(limit_s=60) as loop:
-            assert_is_what_happens(ConsumerGroupStage(loop), path)
+            assert_transcript_matches(ConsumerGroupStage(loop), path)
     else:
-        assert_is_what_happens(Stage(), path)
+        assert_transcript_matches(Stage(), path)
 
 
 def test_transcripts_are_found() -> None:

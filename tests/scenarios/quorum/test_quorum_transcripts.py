@@ -22,7 +22,7 @@ from pathlib import Path
 
 import pytest
 from harness.raft_cluster import RaftCluster
-from harness.transcripts import assert_is_what_happens
+from harness.transcripts import assert_transcript_matches
 
 TRANSCRIPTS = sorted(Path(__file__).parent.glob("*.txt"))
 
@@ -101,7 +101,7 @@ class Stage:
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path) -> None:
-    assert_is_what_happens(Stage(), path)
+    assert_transcript_matches(Stage(), path)
 
 
 def test_there_are_transcripts() -> None:

@@ -18,7 +18,7 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from harness.transcripts import assert_is_what_happens
+from harness.transcripts import assert_transcript_matches
 
 from minikafka.server.raft_core.effects import Committed, ControlBatch, Effects, Elected
 from minikafka.server.raft_core.election_state import ElectionState
@@ -125,7 +125,7 @@ class Stage:
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path) -> None:
-    assert_is_what_happens(Stage(), path)
+    assert_transcript_matches(Stage(), path)
 
 
 def test_there_are_transcripts() -> None:

@@ -24,7 +24,7 @@ import pytest
 from harness.transcripts import played
 
 from minikafka.protocol.errors import KafkaError
-from minikafka.sim.cluster.cluster import SETTLES_S, SimCluster
+from minikafka.sim.cluster.cluster import RECOVERY_TIMEOUT_S, SimCluster
 from minikafka.sim.cluster.log_files import Batch
 from minikafka.sim.cluster.parameters import ClusterParameters
 from minikafka.sim.loop import SimLoop, simulation
@@ -88,7 +88,7 @@ class Stage:
 
     async def _start(self) -> None:
         await self.cluster.start(0.01)
-        await self.cluster.until(SETTLES_S, self.cluster.who_is_down)
+        await self.cluster.until(RECOVERY_TIMEOUT_S, self.cluster.describe_down_nodes)
         await Operator(self.cluster).create_topics({"orders": (2, 3)})
 
     def _committed(self, partition: str, batch: Batch) -> None:

@@ -29,7 +29,7 @@ from minikafka.protocol.messages.offset_commit import (
 from minikafka.protocol.messages.offset_fetch import OffsetFetchRequest
 from minikafka.records.builder import build_batch
 from minikafka.runtime.clock import WallClock
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 async def fetch(client, *topics, session=0, epoch=0, **fields):
@@ -50,7 +50,7 @@ async def produced(client, *topics):
 @simulated()
 async def test_acl_change_applies_to_next_request_of_fetch_session(stage):
     await stage.operate(creating("quiet", "other"))
-    await stage.grant(own := acl("alice", Right.READ_TOPIC, "quiet"))
+    await stage.grant(own := acl("alice", Permission.READ_TOPIC, "quiet"))
     alice = await stage.connect("alice")
     answer, found = await fetch(alice, "quiet", "other")
     assert found == {
@@ -62,7 +62,7 @@ async def test_acl_change_applies_to_next_request_of_fetch_session(stage):
         "other": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False)
     }
     await stage.revoke(own)
-    await stage.grant(acl("alice", Right.READ_TOPIC, "other"))
+    await stage.grant(acl("alice", Permission.READ_TOPIC, "other"))
     found = (await fetch(alice, session=session, epoch=2))[1]
     assert found == {
         "quiet": (ErrorCode.TOPIC_AUTHORIZATION_FAILED, False),
@@ -79,7 +79,7 @@ async def test_acl_change_applies_to_next_request_of_fetch_session(stage):
 @simulated()
 async def test_denied_topic_does_not_complete_a_waiting_fetch(stage):
     await stage.operate(creating("own", "other"))
-    await stage.grant(acl("alice", Right.READ_TOPIC, "own"))
+    await stage.grant(acl("alice", Permission.READ_TOPIC, "own"))
     alice = await stage.connect("alice")
     waiting = asyncio.ensure_future(fetch(alice, "own", "other", min_bytes=1, max_wait_ms=9000))
     await asyncio.sleep(1)
@@ -93,7 +93,7 @@ async def test_denied_topic_does_not_complete_a_waiting_fetch(stage):
 @simulated()
 async def test_only_its_owner_can_use_a_fetch_session(stage):
     await stage.operate(creating("wages"))
-    await stage.grant(acl("alice", Right.READ_TOPIC, "wages"))
+    await stage.grant(acl("alice", Permission.READ_TOPIC, "wages"))
     alice, bob = await stage.connect("alice"), await stage.connect("bob")
     session = (await fetch(alice, "wages"))[0].session_id
     await stage.operate(producing("wages"), 12)
@@ -109,7 +109,9 @@ async def test_only_its_owner_can_use_a_fetch_session(stage):
 @simulated()
 async def test_metadata_response_is_filtered_per_principal(stage, version):
     await stage.operate(creating("orders", "wages"))
-    await stage.grant(acl("alice", Right.READ_TOPIC, "*"), acl("bob", Right.WRITE_TOPIC, "orders"))
+    await stage.grant(
+        acl("alice", Permission.READ_TOPIC, "*"), acl("bob", Permission.WRITE_TOPIC, "orders")
+    )
     request = MetadataRequest(topics=None, include_topic_authorized_operations=True)
     for user, expected in 2 * [
         (None, {"orders": 3576, "wages": 3576}),
@@ -144,7 +146,9 @@ async def test_responses_do_not_reveal_unauthorized_topics(stage):
 async def test_offset_commit_and_fetch_are_authorized_per_topic(stage):
     await stage.operate(creating("orders", "wages"))
     await stage.operate(FindCoordinatorRequest(coordinator_keys=["g"]))
-    await stage.grant(acl("bob", Right.READ_GROUP, "g"), acl("bob", Right.READ_TOPIC, "orders"))
+    await stage.grant(
+        acl("bob", Permission.READ_GROUP, "g"), acl("bob", Permission.READ_TOPIC, "orders")
+    )
     bob = await stage.connect("bob")
 
     async def commit(client, offset):
@@ -172,7 +176,8 @@ async def test_a_denied_partition_does_not_join_a_transaction(stage):
     await stage.operate(creating("orders", "wages"))
     await stage.operate(FindCoordinatorRequest(key_type=1, coordinator_keys=["job"]))
     await stage.grant(
-        acl("bob", Right.WRITE_TRANSACTIONAL_ID, "job"), acl("bob", Right.WRITE_TOPIC, "orders")
+        acl("bob", Permission.WRITE_TRANSACTIONAL_ID, "job"),
+        acl("bob", Permission.WRITE_TOPIC, "orders"),
     )
     bob = await stage.connect("bob")
     producer = await bob.ask(
@@ -212,8 +217,8 @@ async def test_denial_is_logged_once_and_closes_connection_with_acks_0(stage, ca
 async def test_regex_subscription_matches_only_describable_topics(stage):
     await stage.operate(creating("shop.mine", "shop.later", "shop.secret"))
     await stage.operate(FindCoordinatorRequest(coordinator_keys=["g"]))
-    mine = acl("bob", Right.READ_TOPIC, "shop.mine")
-    await stage.grant(acl("bob", Right.READ_GROUP, "g"), mine)
+    mine = acl("bob", Permission.READ_TOPIC, "shop.mine")
+    await stage.grant(acl("bob", Permission.READ_GROUP, "g"), mine)
     bob, by_id = await stage.connect("bob"), stage.image().topics_by_id
     request = ConsumerGroupHeartbeatRequest(
         group_id="g",
@@ -232,7 +237,7 @@ async def test_regex_subscription_matches_only_describable_topics(stage):
         return {by_id[each.topic_id].name for each in request.topic_partitions}
 
     assert await assigned_after_a_while() == {"shop.mine"}
-    await stage.grant(acl("bob", Right.READ_TOPIC, "shop.later"))
+    await stage.grant(acl("bob", Permission.READ_TOPIC, "shop.later"))
     await stage.revoke(mine)
     assert await assigned_after_a_while() == {"shop.later"}
 
@@ -240,7 +245,7 @@ async def test_regex_subscription_matches_only_describable_topics(stage):
 @simulated(settings={"allow.everyone.if.no.acl.found": "true"})
 async def test_allow_everyone_if_no_acl_found(stage):
     await stage.operate(creating("orders", "wages"))
-    await stage.grant(acl("alice", Right.READ_TOPIC, "wages"))
+    await stage.grant(acl("alice", Permission.READ_TOPIC, "wages"))
     assert await produced(await stage.connect("bob"), "orders", "wages") == {
         "orders": ErrorCode.NONE,
         "wages": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -251,7 +256,9 @@ async def test_allow_everyone_if_no_acl_found(stage):
 async def test_replica_fetch_is_exempt_from_quotas_only_with_cluster_action(stage, monkeypatch):
     monkeypatch.setattr(WallClock, "now_ns", count(step=10**6).__next__)  # makes requests take time
     await stage.operate(creating("orders"))
-    await stage.grant(acl("alice", Right.WRITE_TOPIC, "orders"), acl("bob", Right.CLUSTER_ACTION))
+    await stage.grant(
+        acl("alice", Permission.WRITE_TOPIC, "orders"), acl("bob", Permission.CLUSTER_ACTION)
+    )
     entry = quotas.AlterClientQuotasRequestEntryData(
         entity=[quotas.EntityData(entity_type="user", entity_name=None)],
         ops=[quotas.OpData(key="request_percentage", value=0.001)],

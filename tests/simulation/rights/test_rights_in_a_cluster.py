@@ -15,7 +15,7 @@ from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_cluster import DescribeClusterRequest
 from minikafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from minikafka.server.replication.fetched_partitions import FetchedPartitions
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.sim.cluster.topologies import CONTROLLER_PORT
 from minikafka.sim.rights.checker import NO_UNAUTHORIZED_ACCESS
 from minikafka.sim.rights.scenario import BRANCHES, run_rights
@@ -25,14 +25,14 @@ NO_SUPER_USERS = {"super.users": ""}
 
 @simulated("1+3")
 async def test_forwarded_request_is_authorized_as_the_client(stage):
-    await stage.grant(acl("alice", Right.CREATE_TOPIC, "alice-", prefix=True))
+    await stage.grant(acl("alice", Permission.CREATE_TOPIC, "alice-", prefix=True))
     alice = await stage.connect("alice", "b2")
     answer = await alice.ask(creating("alice-1", "other"))
     assert {each.name: each.error_code for each in answer.topics} == {
         "alice-1": ErrorCode.NONE,
         "other": ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
-    promotion = CreateAclsRequest(creations=[acl("alice", Right.ALTER_CLUSTER)])
+    promotion = CreateAclsRequest(creations=[acl("alice", Permission.ALTER_CLUSTER)])
     (refused,) = (await alice.ask(promotion)).results
     assert (refused.error_code, refused.error_message) == (
         ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
@@ -46,7 +46,7 @@ async def test_topic_auto_creation_uses_the_clients_permissions(stage):
     # Now only the controller can deny her request.
     stage.nodes["b2"]._settings.super_users += ";User:alice"
     await stage.start()
-    await stage.grant(creation := acl("alice", Right.CREATE_TOPIC, "*"))
+    await stage.grant(creation := acl("alice", Permission.CREATE_TOPIC, "*"))
     alice = await stage.connect("alice", "b2")
 
     async def ask_for(name):
@@ -62,10 +62,10 @@ async def test_topic_auto_creation_uses_the_clients_permissions(stage):
 @simulated("1+3", {"metadata.log.max.record.bytes.between.snapshots": "300"})
 async def test_restarted_broker_does_not_use_stale_acls(stage):
     await stage.operate(creating("wages"))
-    await stage.grant(own := acl("alice", Right.WRITE_TOPIC, "wages"))
+    await stage.grant(own := acl("alice", Permission.WRITE_TOPIC, "wages"))
     stage.nodes["b2"].crash(power=False)
     await stage.revoke(own)
-    await stage.grant(acl("bob", Right.WRITE_TOPIC, "wages"))
+    await stage.grant(acl("bob", Permission.WRITE_TOPIC, "wages"))
     await stage.start("b2")
     for user, is_denied in (("alice", True), ("bob", False)):
         answer = await (await stage.connect(user, "b2")).ask(producing("wages"), 12)

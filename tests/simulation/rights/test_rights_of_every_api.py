@@ -34,13 +34,13 @@ from minikafka.protocol.schema import fields_of
 from minikafka.records.builder import build_batch
 from minikafka.server.api.served_apis import SERVED, SERVED_BY_CONTROLLER
 from minikafka.server.dispatch.handlers import Api, handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.presets import ALONE
 
 OPEN_TO_ALL = {ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE}
 # These two check the token's owner instead of ACLs.
 OPEN_TO_ALL |= {ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}
-DENIALS = {right.denial for right in Right}
+DENIALS = {right.denial for right in Permission}
 APIS = {
     **{(key, False): Api(key, ADVERTISED_BROKER[key], module) for key, module in SERVED.items()},
     **{
@@ -60,7 +60,7 @@ class Case(NamedTuple):
     false.
     """
 
-    rights: tuple[Right, ...]
+    rights: tuple[Permission, ...]
     fields: dict
     version: int | None
     code: int | None
@@ -81,7 +81,7 @@ def of_configs(topic, group, cluster):
 
 
 _ALTERED = of_configs(
-    Right.ALTER_TOPIC_CONFIGS, Right.ALTER_GROUP_CONFIGS, Right.ALTER_CLUSTER_CONFIGS
+    Permission.ALTER_TOPIC_CONFIGS, Permission.ALTER_GROUP_CONFIGS, Permission.ALTER_CLUSTER_CONFIGS
 )
 _NEW = {
     "name": "new",
@@ -116,123 +116,128 @@ _JOINS_STREAMS = {
     ),
 }
 CASES = {
-    ApiKey.SHARE_GROUP_DESCRIBE: [case(Right.DESCRIBE_TOPIC, group_ids=["share"])],
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS: [case(Right.READ_TOPIC, group_id="idle")],
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS: [case(Right.READ_TOPIC, group_id="idle")],
-    ApiKey.STREAMS_GROUP_DESCRIBE: [case(Right.DESCRIBE_TOPIC, group_ids=["streams"])],
+    ApiKey.SHARE_GROUP_DESCRIBE: [case(Permission.DESCRIBE_TOPIC, group_ids=["share"])],
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: [case(Permission.READ_TOPIC, group_id="idle")],
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: [case(Permission.READ_TOPIC, group_id="idle")],
+    ApiKey.STREAMS_GROUP_DESCRIBE: [case(Permission.DESCRIBE_TOPIC, group_ids=["streams"])],
     ApiKey.STREAMS_GROUP_HEARTBEAT: [
-        case(Right.DESCRIBE_TOPIC, **_JOINS_STREAMS),
+        case(Permission.DESCRIBE_TOPIC, **_JOINS_STREAMS),
         case(
-            Right.CREATE_TOPIC,
-            Right.CREATE_IN_CLUSTER,
+            Permission.CREATE_TOPIC,
+            Permission.CREATE_IN_CLUSTER,
             **_JOINS_STREAMS,
             shows=lambda answer: "Unauthorized to CREATE" not in answer.status[-1].status_detail,
         ),
     ],
     ApiKey.PRODUCE: [
-        case(Right.WRITE_TOPIC, acks=1),
-        case(Right.WRITE_TOPIC, acks=1, version=12),
-        case(Right.WRITE_TOPIC, acks=1, records=_IN_TRANSACTION),
-        case(Right.WRITE_TRANSACTIONAL_ID, acks=1, records=_IN_TRANSACTION),
+        case(Permission.WRITE_TOPIC, acks=1),
+        case(Permission.WRITE_TOPIC, acks=1, version=12),
+        case(Permission.WRITE_TOPIC, acks=1, records=_IN_TRANSACTION),
+        case(Permission.WRITE_TRANSACTIONAL_ID, acks=1, records=_IN_TRANSACTION),
     ],
     ApiKey.FETCH: [
-        case(Right.READ_TOPIC),
-        case(Right.READ_TOPIC, version=4),
+        case(Permission.READ_TOPIC),
+        case(Permission.READ_TOPIC, version=4),
         case(
-            Right.CLUSTER_ACTION,
+            Permission.CLUSTER_ACTION,
             version=12,
             replica_id=2,
             code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
         ),
     ],
     ApiKey.METADATA: [
-        case(Right.DESCRIBE_TOPIC),
-        case(Right.DESCRIBE_TOPIC, version=9, name="missing", allow_auto_topic_creation=False),
-        case(Right.DESCRIBE_TOPIC, topics=None, shows=lambda answer: answer.topics),
-        case(Right.DESCRIBE_CLUSTER, version=9, **_CLUSTER_OPERATIONS),
-        case(Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER, version=9, name="new"),
+        case(Permission.DESCRIBE_TOPIC),
+        case(Permission.DESCRIBE_TOPIC, version=9, name="missing", allow_auto_topic_creation=False),
+        case(Permission.DESCRIBE_TOPIC, topics=None, shows=lambda answer: answer.topics),
+        case(Permission.DESCRIBE_CLUSTER, version=9, **_CLUSTER_OPERATIONS),
+        case(Permission.CREATE_TOPIC, Permission.CREATE_IN_CLUSTER, version=9, name="new"),
     ],
-    ApiKey.OFFSET_FOR_LEADER_EPOCH: [case(Right.DESCRIBE_TOPIC, Right.CLUSTER_ACTION)],
+    ApiKey.OFFSET_FOR_LEADER_EPOCH: [case(Permission.DESCRIBE_TOPIC, Permission.CLUSTER_ACTION)],
     ApiKey.FIND_COORDINATOR: [
-        case(Right.DESCRIBE_GROUP),
-        case(Right.DESCRIBE_TRANSACTIONAL_ID, key_type=1),
-        case(Right.CLUSTER_ACTION, key_type=2, coordinator_keys=["group:topic:0"]),
+        case(Permission.DESCRIBE_GROUP),
+        case(Permission.DESCRIBE_TRANSACTIONAL_ID, key_type=1),
+        case(Permission.CLUSTER_ACTION, key_type=2, coordinator_keys=["group:topic:0"]),
     ],
     ApiKey.LIST_GROUPS: [
         case(
-            Right.DESCRIBE_GROUP,
-            Right.DESCRIBE_CLUSTER,
+            Permission.DESCRIBE_GROUP,
+            Permission.DESCRIBE_CLUSTER,
             states_filter=[],
             types_filter=[],
             shows=lambda answer: answer.groups,
         )
     ],
     ApiKey.CREATE_TOPICS: [
-        case(Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER, **_NEW, validate_only=True),
+        case(Permission.CREATE_TOPIC, Permission.CREATE_IN_CLUSTER, **_NEW, validate_only=True),
         case(
-            Right.DESCRIBE_TOPIC_CONFIGS,
+            Permission.DESCRIBE_TOPIC_CONFIGS,
             **_NEW,
             validate_only=True,
             shows=lambda answer: answer.topics[0].configs,
         ),
     ],
     ApiKey.DELETE_TOPICS: [
-        case(Right.DESCRIBE_TOPIC, Right.DELETE_IN_CLUSTER, version=5, topic_names=["missing"]),
-        case(Right.DELETE_TOPIC, Right.DELETE_IN_CLUSTER, version=5),
+        case(
+            Permission.DESCRIBE_TOPIC,
+            Permission.DELETE_IN_CLUSTER,
+            version=5,
+            topic_names=["missing"],
+        ),
+        case(Permission.DELETE_TOPIC, Permission.DELETE_IN_CLUSTER, version=5),
     ],
     ApiKey.INIT_PRODUCER_ID: [
-        case(Right.WRITE_TRANSACTIONAL_ID),
-        case(Right.IDEMPOTENT_WRITE, Right.WRITE_TOPIC, transactional_id=None),
+        case(Permission.WRITE_TRANSACTIONAL_ID),
+        case(Permission.IDEMPOTENT_WRITE, Permission.WRITE_TOPIC, transactional_id=None),
     ],
     ApiKey.ADD_PARTITIONS_TO_TXN: [
-        case(Right.CLUSTER_ACTION),
-        case(Right.WRITE_TRANSACTIONAL_ID, version=3),
-        case(Right.WRITE_TOPIC, version=3),
+        case(Permission.CLUSTER_ACTION),
+        case(Permission.WRITE_TRANSACTIONAL_ID, version=3),
+        case(Permission.WRITE_TOPIC, version=3),
     ],
-    ApiKey.WRITE_TXN_MARKERS: [case(Right.CLUSTER_ACTION, Right.ALTER_CLUSTER)],
-    ApiKey.DESCRIBE_ACLS: [case(Right.DESCRIBE_CLUSTER, **_ACL)],
-    ApiKey.CREATE_ACLS: [case(Right.ALTER_CLUSTER, **_ACL)],
-    ApiKey.DELETE_ACLS: [case(Right.ALTER_CLUSTER, **_ACL)],
+    ApiKey.WRITE_TXN_MARKERS: [case(Permission.CLUSTER_ACTION, Permission.ALTER_CLUSTER)],
+    ApiKey.DESCRIBE_ACLS: [case(Permission.DESCRIBE_CLUSTER, **_ACL)],
+    ApiKey.CREATE_ACLS: [case(Permission.ALTER_CLUSTER, **_ACL)],
+    ApiKey.DELETE_ACLS: [case(Permission.ALTER_CLUSTER, **_ACL)],
     ApiKey.DESCRIBE_CONFIGS: [
         *of_configs(
-            Right.DESCRIBE_TOPIC_CONFIGS,
-            Right.DESCRIBE_GROUP_CONFIGS,
-            Right.DESCRIBE_CLUSTER_CONFIGS,
+            Permission.DESCRIBE_TOPIC_CONFIGS,
+            Permission.DESCRIBE_GROUP_CONFIGS,
+            Permission.DESCRIBE_CLUSTER_CONFIGS,
         ),
-        case(Right.DESCRIBE_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
+        case(Permission.DESCRIBE_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
     ],
     ApiKey.ALTER_CONFIGS: _ALTERED,
     ApiKey.INCREMENTAL_ALTER_CONFIGS: [
         *_ALTERED,
-        case(Right.ALTER_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
+        case(Permission.ALTER_CLUSTER_CONFIGS, resource_type=8, resource_name="1"),
     ],
     ApiKey.DESCRIBE_DELEGATION_TOKEN: [
         case(
-            Right.DESCRIBE_DELEGATION_TOKEN,
-            Right.DESCRIBE_TOKENS_OF_USER,
+            Permission.DESCRIBE_DELEGATION_TOKEN,
+            Permission.DESCRIBE_TOKENS_OF_USER,
             owners=None,
             shows=lambda answer: answer.tokens,
         )
     ],
-    ApiKey.DESCRIBE_CLUSTER: [case(Right.DESCRIBE_CLUSTER, **_CLUSTER_OPERATIONS)],
+    ApiKey.DESCRIBE_CLUSTER: [case(Permission.DESCRIBE_CLUSTER, **_CLUSTER_OPERATIONS)],
     ApiKey.DESCRIBE_TRANSACTIONS: [
-        case(Right.DESCRIBE_TOPIC, shows=lambda answer: answer.transaction_states[0].topics)
+        case(Permission.DESCRIBE_TOPIC, shows=lambda answer: answer.transaction_states[0].topics)
     ],
     ApiKey.LIST_TRANSACTIONS: [
         case(
-            Right.DESCRIBE_TRANSACTIONAL_ID,
+            Permission.DESCRIBE_TRANSACTIONAL_ID,
             state_filters=[],
             producer_id_filters=[],
             shows=lambda answer: answer.transaction_states,
         )
     ],
     ApiKey.OFFSET_FETCH: [
-        case(Right.DESCRIBE_TOPIC, member_id=None),
-        case(Right.DESCRIBE_TOPIC, version=1),
+        case(Permission.DESCRIBE_TOPIC, member_id=None),
+        case(Permission.DESCRIBE_TOPIC, version=1),
     ],
     ApiKey.SHARE_FETCH: [
         case(
-            Right.READ_TOPIC,
+            Permission.READ_TOPIC,
             acknowledgement_batches=[],
             forgotten_topics_data=[],
             share_session_epoch=0,
@@ -240,10 +245,10 @@ CASES = {
             is_renew_ack=False,
         )
     ],
-    ApiKey.SHARE_ACKNOWLEDGE: [case(Right.READ_TOPIC, share_session_epoch=-1)],
+    ApiKey.SHARE_ACKNOWLEDGE: [case(Permission.READ_TOPIC, share_session_epoch=-1)],
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: [
-        case(Right.DESCRIBE_TOPIC),
-        case(Right.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),
+        case(Permission.DESCRIBE_TOPIC),
+        case(Permission.DESCRIBE_TOPIC, topics=[], shows=lambda answer: answer.topics),
     ],
 }
 
@@ -299,7 +304,7 @@ async def create_resources(stage):
     assert not error_codes(await stage.operate(adding, 3))
     bob = await stage.connect("bob")
     assert not (await bob.ask(CreateDelegationTokenRequest(), 3)).error_code
-    await stage.grant(*(acl("alice", right, "*") for right in Right))
+    await stage.grant(*(acl("alice", right, "*") for right in Permission))
 
 
 async def create_other_groups(stage):

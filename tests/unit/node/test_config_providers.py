@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minikafka.server.node.configuration import Loaded, load
+from minikafka.server.node.configuration import LoadedConfig, load
 from minikafka.server.settings.declare import SettingError
 from minikafka.server.settings.describe import describe_broker
 
@@ -25,7 +25,7 @@ def secrets(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def loaded(rack: str, **params: str) -> Loaded:
+def loaded(rack: str, **params: str) -> LoadedConfig:
     given = {f"config.providers.{key}": value for key, value in params.items()}
     return load({**PROVIDERS, **given, "broker.rack": rack}, environ={"RACK": "from-environment"})
 

@@ -67,7 +67,7 @@ async def running(node: Any, **values: str) -> AsyncIterator[Running]:
     found = Running(node, settings)
     listeners = found.listeners
     try:
-        await listeners.take_ports(settings.broker_listeners())
+        await listeners.bind_ports(settings.broker_listeners())
         await found.lifecycle.register(listeners.advertised())
         await found.lifecycle.unfence()
         await listeners.accept(echo)

@@ -41,7 +41,7 @@ def test_usage_beyond_ten_seconds_of_quota_is_throttled() -> None:
     assert rate.throttle_time_ms(100_000, 30) == 2970
     assert rate.throttle_time_ms(200_000, 30) == 0
     assert rate.throttle_time_ms(1e-300, 30) == 2**31 - 1
-    assert not rate.is_fresh(11_029)
+    assert not rate.is_idle(11_029)
     assert rate.throttle_time_ms(1, 11_030) == 0
 
 
@@ -57,7 +57,7 @@ def test_one_request_may_overdraw_the_bucket() -> None:
     permissive.charge(2)
     assert permissive.throttle_time_ms(1000) == 4000
     MutationQuota(bucket, 2, 5000, is_strict=True).charge(1)
-    assert (bucket.is_fresh(16_499), bucket.is_fresh(16_500)) == (False, True)
+    assert (bucket.is_idle(16_499), bucket.is_idle(16_500)) == (False, True)
 
 
 def test_meters_are_bounded_and_expire() -> None:

@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 from harness.broker import free_port
-from harness.quorum_hosts import CLUSTER_ID, QuorumProcess, node_settings, values
+from harness.simulated_quorum import CLUSTER_ID, QuorumProcess, node_settings, values
 from harness.waiting import eventually
 
 from minikafka.channel.channel import Channel

@@ -16,7 +16,7 @@ from minikafka.server.broker_services.audit_log import MAX_LINES_PER_WINDOW, WIN
 from minikafka.server.controller_core.controller import ClusterController
 from minikafka.server.controller_core.decision import ControllerRequestContext
 from minikafka.server.security.authorizer.caller import Caller
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.keys.authorizer import STANDARD_AUTHORIZER
@@ -98,7 +98,7 @@ def test_allowed_operations_on_a_topic(acls, operations):
 
 @pytest.mark.parametrize("user", ["root", "CN=a,O=b"])
 def test_deny_does_not_apply_to_super_users(user):
-    assert World("DENY * ALL *").caller(user).may(Right.READ_TOPIC, "shop")
+    assert World("DENY * ALL *").caller(user).may(Permission.READ_TOPIC, "shop")
 
 
 @pytest.mark.parametrize(
@@ -114,8 +114,8 @@ def test_deny_does_not_apply_to_super_users(user):
 )
 def test_hosts_are_compared_in_java_notation(in_acl, address, matches):
     world = World(acl("ALLOW alice READ shop", host=in_acl))
-    assert world.caller(host=address).may(Right.READ_TOPIC, "shop") == matches
-    assert not world.caller(host="198.51.100.1").may(Right.READ_TOPIC, "shop")
+    assert world.caller(host=address).may(Permission.READ_TOPIC, "shop") == matches
+    assert not world.caller(host="198.51.100.1").may(Permission.READ_TOPIC, "shop")
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_hosts_are_compared_in_java_notation(in_acl, address, matches):
     ],
 )
 def test_permission_on_any_topic(acls, expected):
-    assert World(*acls).caller().may_on_any(Right.WRITE_TOPIC) == expected
+    assert World(*acls).caller().may_on_any(Permission.WRITE_TOPIC) == expected
 
 
 def test_acl_errors_are_per_binding_and_duplicates_are_not_stored():
@@ -191,7 +191,7 @@ def test_image_copy_has_independent_acls():
     world = World("ALLOW alice READ sh…")
     copy = world.controller.image.copy()
     copy.acls.remove(next(iter(copy.acls)))
-    assert world.caller().may(Right.READ_TOPIC, "shop")
+    assert world.caller().may(Permission.READ_TOPIC, "shop")
     assert copy.acls.applying_to(ResourceType.TOPIC, "shop") == []
 
 
@@ -199,8 +199,8 @@ def test_denials_cannot_flood_the_log(caplog):
     caplog.set_level("INFO", "minikafka.authorizer")
     world = World()
     for number in range(2 * MAX_LINES_PER_WINDOW):
-        world.caller().denial(Right.READ_TOPIC, str(number))
+        world.caller().denial(Permission.READ_TOPIC, str(number))
     assert len(caplog.records) == MAX_LINES_PER_WINDOW + 1
     world.now_s += WINDOW_S
-    world.caller().denial(Right.READ_TOPIC, "0")
+    world.caller().denial(Permission.READ_TOPIC, "0")
     assert caplog.messages[-1] == "'User:alice' from 192.0.2.1 is denied READ on TOPIC '0'"

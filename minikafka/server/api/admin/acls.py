@@ -27,7 +27,7 @@ from minikafka.server.api.controller.commands import refuse_command
 from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.security.authorizer.acl_filter import AclFilter, matching_acls
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _RESOURCE_TYPES: Final = frozenset(ResourceType)
 _PATTERN_TYPES: Final = frozenset(PatternType)
@@ -35,7 +35,7 @@ _OPERATIONS: Final = frozenset(AclOperation)
 _PERMISSIONS: Final = frozenset(PermissionType)
 
 
-@handles(ApiKey.DESCRIBE_ACLS, needs=[Right.DESCRIBE_CLUSTER])
+@handles(ApiKey.DESCRIBE_ACLS, needs=[Permission.DESCRIBE_CLUSTER])
 def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> DescribeAclsResponse:
     """Return the ACLs that match the filter, grouped by resource pattern.
 
@@ -64,7 +64,7 @@ def describe_acls(context: NodeContext, request: DescribeAclsRequest) -> Describ
     )
 
 
-@handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+@handles(ApiKey.CREATE_ACLS, refusal=refuse_command, checks=[Permission.ALTER_CLUSTER])
 def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[Message]:
     """Validate the new ACLs and forward the request to the active controller."""
     for creation in request.creations:
@@ -77,7 +77,7 @@ def create_acls(context: NodeContext, request: CreateAclsRequest) -> Awaitable[M
     return context.ask_controller(request)
 
 
-@handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Right.ALTER_CLUSTER])
+@handles(ApiKey.DELETE_ACLS, refusal=refuse_command, checks=[Permission.ALTER_CLUSTER])
 def delete_acls(context: NodeContext, request: DeleteAclsRequest) -> Awaitable[Message]:
     """Validate the filters and forward the request to the active controller."""
     for wanted in request.filters:

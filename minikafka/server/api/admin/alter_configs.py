@@ -30,7 +30,7 @@ from minikafka.server.metadata.image import (
     GROUP_RESOURCE,
     TOPIC_RESOURCE,
 )
-from minikafka.server.security.authorizer.rights import ALTER_CONFIGS, Right
+from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Permission
 from minikafka.server.settings.alter import Alteration, Operation
 
 Outcome = tuple[int, str | None]
@@ -156,7 +156,7 @@ def _check(
     if kind in (BROKER_RESOURCE, BROKER_LOGGER_RESOURCE):
         # Authorize here instead of leaving it to the controller, because the checks below open
         # files and reveal details of this broker.
-        context.caller.require(Right.ALTER_CLUSTER_CONFIGS)
+        context.caller.require(Permission.ALTER_CLUSTER_CONFIGS)
     if kind == BROKER_LOGGER_RESOURCE and with_loggers:
         check_node(context, name)
         check_changes(operations)

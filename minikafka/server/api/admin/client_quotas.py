@@ -20,7 +20,7 @@ from minikafka.protocol.messages.describe_client_quotas import (
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import QuotaEntity
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _EXACT: Final = 0
 _DEFAULT: Final = 1
@@ -41,7 +41,7 @@ def refuse_description(
 @handles(
     ApiKey.DESCRIBE_CLIENT_QUOTAS,
     refusal=refuse_description,
-    needs=[Right.DESCRIBE_CLUSTER_CONFIGS],
+    needs=[Permission.DESCRIBE_CLUSTER_CONFIGS],
 )
 def describe_client_quotas(
     context: RequestContext, request: DescribeClientQuotasRequest

@@ -16,10 +16,10 @@ from minikafka.server.api.authorized_operations import cluster_operations
 from minikafka.server.api.discovery.listener_view import ListenerView, alive_controller_id
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
-@handles(ApiKey.DESCRIBE_CLUSTER, checks=[Right.DESCRIBE_CLUSTER])
+@handles(ApiKey.DESCRIBE_CLUSTER, checks=[Permission.DESCRIBE_CLUSTER])
 def describe_cluster(
     context: RequestContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:

@@ -26,10 +26,10 @@ from minikafka.server.metadata.image import (
     GROUP_RESOURCE,
     TOPIC_RESOURCE,
 )
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
-@handles(ApiKey.LIST_CONFIG_RESOURCES, needs=[Right.DESCRIBE_CLUSTER_CONFIGS])
+@handles(ApiKey.LIST_CONFIG_RESOURCES, needs=[Permission.DESCRIBE_CLUSTER_CONFIGS])
 def list_config_resources(
     context: RequestContext, request: ListConfigResourcesRequest
 ) -> ListConfigResourcesResponse:

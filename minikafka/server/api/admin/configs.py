@@ -34,7 +34,10 @@ from minikafka.server.metadata.image import (
     TOPIC_RESOURCE,
 )
 from minikafka.server.metadata.topic_names import illegal_name_reason
-from minikafka.server.security.authorizer.rights import DESCRIBE_CONFIGS, right_on_configs
+from minikafka.server.security.authorizer.permissions import (
+    DESCRIBE_CONFIGS,
+    permission_for_configs,
+)
 from minikafka.server.settings.broker import BrokerSettings
 from minikafka.server.settings.describe import (
     ConfigEntry,
@@ -79,7 +82,7 @@ def describe_configs(
             resource.resource_name,
             resource.configuration_keys,
         )
-        context.caller.require(*right_on_configs(DESCRIBE_CONFIGS, kind, name))
+        context.caller.require(*permission_for_configs(DESCRIBE_CONFIGS, kind, name))
         same: tuple[Any, ...] = (kind, name, *(keys or ()))
         if kind == TOPIC_RESOURCE:
             same = (kind, frozenset(_topic_configs(context, name).items()), *(keys or ()))

@@ -12,10 +12,10 @@ from minikafka.server.api.admin.endpoint_type import EndpointType, require_endpo
 from minikafka.server.api.authorized_operations import cluster_operations
 from minikafka.server.dispatch.context import ControllerContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
-@handles(ApiKey.DESCRIBE_CLUSTER, needs=[Right.ALTER_CLUSTER])
+@handles(ApiKey.DESCRIBE_CLUSTER, needs=[Permission.ALTER_CLUSTER])
 def describe_cluster(
     context: ControllerContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:

@@ -18,12 +18,12 @@ from minikafka.protocol.messages.describe_delegation_token import (
 from minikafka.server.controller_core.access.delegation_tokens import (
     creation_response,
     owner_of,
-    require_own_login,
+    require_non_token_authentication,
 )
 from minikafka.server.dispatch.context import NodeContext, RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.delegation_tokens import token_hmac
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
@@ -45,7 +45,7 @@ def refuse_creation(
     ApiKey.CREATE_DELEGATION_TOKEN,
     refusal=refuse_creation,
     needs=[],
-    checks=[Right.CREATE_TOKENS_OF_USER],
+    checks=[Permission.CREATE_TOKENS_OF_USER],
 )
 @handles(ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN, needs=[])
 async def change_token(context: NodeContext, request: Message) -> Message:
@@ -56,14 +56,14 @@ async def change_token(context: NodeContext, request: Message) -> Message:
     """
     if isinstance(context, RequestContext):
         # Kafka's controllers assume that the forwarding broker has made this check.
-        require_own_login(context.principal)
+        require_non_token_authentication(context.principal)
     return await context.ask_controller(request)
 
 
 @handles(
     ApiKey.DESCRIBE_DELEGATION_TOKEN,
     needs=[],
-    checks=[Right.DESCRIBE_DELEGATION_TOKEN, Right.DESCRIBE_TOKENS_OF_USER],
+    checks=[Permission.DESCRIBE_DELEGATION_TOKEN, Permission.DESCRIBE_TOKENS_OF_USER],
 )
 def describe_delegation_token(
     context: NodeContext, request: DescribeDelegationTokenRequest
@@ -77,7 +77,7 @@ def describe_delegation_token(
     Raises DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client is anonymous or authenticated with a
     token, and DELEGATION_TOKEN_AUTH_DISABLED if no secret key is configured.
     """
-    require_own_login(context.principal)
+    require_non_token_authentication(context.principal)
     secret_key, caller = context.services.settings.delegation_token_secret_key, context.caller
     if not secret_key:
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
@@ -89,8 +89,8 @@ def describe_delegation_token(
             return False
         return (
             str(caller.principal) in concerned
-            or caller.may(Right.DESCRIBE_DELEGATION_TOKEN, token.token_id)
-            or caller.may(Right.DESCRIBE_TOKENS_OF_USER, token.owner)
+            or caller.may(Permission.DESCRIBE_DELEGATION_TOKEN, token.token_id)
+            or caller.may(Permission.DESCRIBE_TOKENS_OF_USER, token.owner)
         )
 
     tokens = filter(is_listed, context.services.image.delegation_tokens.values())

@@ -28,7 +28,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.log.directory import LogDirectory
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _WITH_TOP_LEVEL_ERROR = 3
 _MOVABLE_NAME_LENGTH_MAX = 255 - len("-2147483647..-future") - 32
@@ -43,13 +43,13 @@ def refuse_description(
     Versions before v3 have no top-level error and report the error for each directory instead. An
     unauthorized client never receives the directory paths.
     """
-    if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Right.DESCRIBE_CLUSTER.denial:
+    if context.version >= _WITH_TOP_LEVEL_ERROR or error.code is Permission.DESCRIBE_CLUSTER.denial:
         return DescribeLogDirsResponse(error_code=int(error.code))
     paths = context.services.settings.log_dirs
     return DescribeLogDirsResponse(results=[_failed(path, error) for path in paths])
 
 
-@handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
+@handles(ApiKey.DESCRIBE_LOG_DIRS, refusal=refuse_description, needs=[Permission.DESCRIBE_CLUSTER])
 def describe_log_dirs(
     context: RequestContext, request: DescribeLogDirsRequest
 ) -> Steps[DescribeLogDirsResponse]:
@@ -138,7 +138,7 @@ def refuse_moves(
     return _moved(request, lambda path, topic, index: int(error.code))
 
 
-@handles(ApiKey.ALTER_REPLICA_LOG_DIRS, refusal=refuse_moves, needs=[Right.ALTER_CLUSTER])
+@handles(ApiKey.ALTER_REPLICA_LOG_DIRS, refusal=refuse_moves, needs=[Permission.ALTER_CLUSTER])
 def alter_replica_log_dirs(
     context: RequestContext, request: AlterReplicaLogDirsRequest
 ) -> AlterReplicaLogDirsResponse:

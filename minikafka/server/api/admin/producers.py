@@ -18,7 +18,7 @@ from minikafka.protocol.messages.describe_producers import (
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
 from minikafka.server.metadata.topic_names import illegal_name_reason
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 def refuse_producers(
@@ -36,7 +36,7 @@ def refuse_producers(
     )
 
 
-@handles(ApiKey.DESCRIBE_PRODUCERS, refusal=refuse_producers, checks=[Right.READ_TOPIC])
+@handles(ApiKey.DESCRIBE_PRODUCERS, refusal=refuse_producers, checks=[Permission.READ_TOPIC])
 def describe_producers(
     context: RequestContext, request: DescribeProducersRequest
 ) -> DescribeProducersResponse:
@@ -54,7 +54,7 @@ def _partitions(context: RequestContext, topic: TopicRequest) -> list[PartitionR
     whole_topic: KafkaError | None = None
     if reason is not None:
         whole_topic = KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)
-    elif denial := context.caller.denial(Right.READ_TOPIC, topic.name):
+    elif denial := context.caller.denial(Permission.READ_TOPIC, topic.name):
         whole_topic = denial
     elif topic.name not in context.services.image.topics:
         whole_topic = KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -26,7 +26,7 @@ from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.topic_names import METADATA_TOPIC
 from minikafka.server.raft_runtime.description import refuse_partitions
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 def refuse_description(
@@ -44,7 +44,7 @@ def refuse_description(
     return refuse_partitions(request, code)
 
 
-@handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description, needs=[Right.DESCRIBE_CLUSTER])
+@handles(ApiKey.DESCRIBE_QUORUM, refusal=refuse_description, needs=[Permission.DESCRIBE_CLUSTER])
 async def describe_quorum(context: NodeContext, request: DescribeQuorumRequest) -> Message:
     """Forward the request to the active controller."""
     return await context.ask_controller(request)
@@ -68,7 +68,7 @@ def refuse_change(context: NodeContext, request: Message, error: KafkaError) -> 
     ApiKey.ADD_RAFT_VOTER,
     ApiKey.REMOVE_RAFT_VOTER,
     refusal=refuse_change,
-    needs=[Right.ALTER_CLUSTER],
+    needs=[Permission.ALTER_CLUSTER],
 )
 async def change_voters(
     context: NodeContext, request: AddRaftVoterRequest | RemoveRaftVoterRequest

@@ -28,7 +28,7 @@ from minikafka.server.dispatch.handlers import error_response, handles, per_item
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS
 from minikafka.server.replication.leader.follower_state import low_watermark
 from minikafka.server.replication.partition import Partition
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 logger = logging.getLogger("minikafka.changes")
 
@@ -53,7 +53,7 @@ def refuse_deletion(
     )
 
 
-@handles(ApiKey.DELETE_RECORDS, refusal=refuse_deletion, checks=[Right.DELETE_TOPIC])
+@handles(ApiKey.DELETE_RECORDS, refusal=refuse_deletion, checks=[Permission.DELETE_TOPIC])
 async def delete_records(
     context: RequestContext, request: DeleteRecordsRequest
 ) -> DeleteRecordsResponse | None:
@@ -99,7 +99,7 @@ def _delete(
     is only `compact`. May also raise OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
     NOT_LEADER_OR_FOLLOWER, TOPIC_AUTHORIZATION_FAILED or KAFKA_STORAGE_ERROR.
     """
-    context.caller.require(Right.DELETE_TOPIC, topic)
+    context.caller.require(Permission.DELETE_TOPIC, topic)
     if topic in INTERNAL_TOPICS:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     services = context.services

@@ -16,7 +16,7 @@ from minikafka.protocol.messages.describe_user_scram_credentials import (
 )
 from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import handles, per_item
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 def refuse_description(
@@ -36,7 +36,7 @@ def refuse_description(
 @handles(
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
     refusal=refuse_description,
-    needs=[Right.DESCRIBE_CLUSTER],
+    needs=[Permission.DESCRIBE_CLUSTER],
 )
 def describe_user_scram_credentials(
     context: NodeContext, request: DescribeUserScramCredentialsRequest

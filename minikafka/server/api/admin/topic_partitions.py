@@ -22,7 +22,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import PartitionImage, TopicImage
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 def refuse_description(
@@ -38,7 +38,7 @@ def refuse_description(
 
 
 @handles(
-    ApiKey.DESCRIBE_TOPIC_PARTITIONS, refusal=refuse_description, checks=[Right.DESCRIBE_TOPIC]
+    ApiKey.DESCRIBE_TOPIC_PARTITIONS, refusal=refuse_description, checks=[Permission.DESCRIBE_TOPIC]
 )
 def describe_topic_partitions(
     context: RequestContext, request: DescribeTopicPartitionsRequest
@@ -62,7 +62,7 @@ def describe_topic_partitions(
     caller = context.caller
     wanted = sorted(name for name in names if name >= start_topic)
     page = _Page(ListenerView(context), max(1, limit))
-    for name in (name for name in wanted if caller.may(Right.DESCRIBE_TOPIC, name)):
+    for name in (name for name in wanted if caller.may(Permission.DESCRIBE_TOPIC, name)):
         first = start_index if name == start_topic else 0
         if not page.add(name, image.topics.get(name), first):
             break
@@ -72,7 +72,7 @@ def describe_topic_partitions(
             ResourceType.TOPIC, topic.name or ""
         )
     for name in wanted if request.topics else ():
-        if denial := caller.denial(Right.DESCRIBE_TOPIC, name):
+        if denial := caller.denial(Permission.DESCRIBE_TOPIC, name):
             topics.append(DescribeTopicPartitionsResponseTopic(error_code=denial.code, name=name))
     return page.response
 

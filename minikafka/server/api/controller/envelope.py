@@ -24,14 +24,14 @@ from minikafka.server.api.served_apis import SERVED_BY_CONTROLLER
 from minikafka.server.dispatch.context import ControllerContext, ForwardedContext
 from minikafka.server.dispatch.handlers import Api, handles
 from minikafka.server.security.authorizer.caller import Caller
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _key_and_version = Struct(">hh").unpack_from
 _ADDRESS_SIZES = (4, 16)
 _PRINCIPAL_VERSION_BYTES = 2
 
 
-@handles(ApiKey.ENVELOPE, needs=[Right.CLUSTER_ACTION])
+@handles(ApiKey.ENVELOPE, needs=[Permission.CLUSTER_ACTION])
 def open_envelope(
     context: ControllerContext, request: EnvelopeRequest
 ) -> Awaitable[EnvelopeResponse]:

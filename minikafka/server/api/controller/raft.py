@@ -12,7 +12,7 @@ from minikafka.protocol.apis import ApiKey
 from minikafka.protocol.types import Message
 from minikafka.server.dispatch.context import ControllerContext
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 
 @handles(
@@ -22,7 +22,7 @@ from minikafka.server.security.authorizer.rights import Right
     ApiKey.END_QUORUM_EPOCH,
     ApiKey.FETCH_SNAPSHOT,
     ApiKey.UPDATE_RAFT_VOTER,
-    needs=[Right.CLUSTER_ACTION],
+    needs=[Permission.CLUSTER_ACTION],
 )
 async def serve_raft_request(context: ControllerContext, request: Message) -> Message:
     """Pass the request to this node's Raft replica, which may hold a Fetch for new data."""

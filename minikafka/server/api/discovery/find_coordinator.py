@@ -21,7 +21,7 @@ from minikafka.server.api.discovery.endpoints import endpoint_for
 from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.runtime.coordinator_runtime import CoordinatorRuntime
@@ -55,7 +55,11 @@ def refuse(
 @handles(
     ApiKey.FIND_COORDINATOR,
     refusal=refuse,
-    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TRANSACTIONAL_ID, Right.CLUSTER_ACTION],
+    checks=[
+        Permission.DESCRIBE_GROUP,
+        Permission.DESCRIBE_TRANSACTIONAL_ID,
+        Permission.CLUSTER_ACTION,
+    ],
 )
 def find_coordinator(
     context: RequestContext, request: FindCoordinatorRequest
@@ -84,17 +88,17 @@ def _find(context: RequestContext, key_type: int, key: str) -> Coordinator:
     if key_type == KeyType.SHARE:
         if context.version < _SHARE_SINCE:
             raise KafkaError(ErrorCode.INVALID_REQUEST)
-        context.caller.require(Right.CLUSTER_ACTION)
+        context.caller.require(Permission.CLUSTER_ACTION)
         try:
             hashed = SharePartitionKey.parse(key).coordinator_key
         except ValueError as error:
             raise KafkaError(ErrorCode.INVALID_REQUEST) from error
         coordinators = services.share_coordinators
     elif key_type == KeyType.TRANSACTION:
-        context.caller.require(Right.DESCRIBE_TRANSACTIONAL_ID, key)
+        context.caller.require(Permission.DESCRIBE_TRANSACTIONAL_ID, key)
         coordinators = services.transactions
     else:
-        context.caller.require(Right.DESCRIBE_GROUP, key)
+        context.caller.require(Permission.DESCRIBE_GROUP, key)
         coordinators = services.groups
     topic, index = coordinators.topic, coordinators.partition_for(hashed)
     if index is None:

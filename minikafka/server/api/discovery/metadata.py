@@ -44,7 +44,7 @@ from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.image import MetadataImage, TopicImage
 from minikafka.server.metadata.topic_names import INTERNAL_TOPICS, illegal_name_reason
 from minikafka.server.security.authorizer.caller import Caller
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _Answers = list[TopicImage | MetadataResponseTopic]
 
@@ -71,10 +71,10 @@ def refuse_metadata(
     ApiKey.METADATA,
     refusal=refuse_metadata,
     checks=[
-        Right.DESCRIBE_TOPIC,
-        Right.CREATE_TOPIC,
-        Right.CREATE_IN_CLUSTER,
-        Right.DESCRIBE_CLUSTER,
+        Permission.DESCRIBE_TOPIC,
+        Permission.CREATE_TOPIC,
+        Permission.CREATE_IN_CLUSTER,
+        Permission.DESCRIBE_CLUSTER,
     ],
 )
 def metadata(
@@ -130,7 +130,7 @@ def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
     image, caller = context.services.image, context.caller
     asked = request.topics
     if asked is None or (not asked and context.version < _VERSION_OF_NULL_FOR_ALL):
-        describe = Right.DESCRIBE_TOPIC
+        describe = Permission.DESCRIBE_TOPIC
         return [topic for name, topic in image.topics.items() if caller.may(describe, name)]
     _check_names(context, asked)
     topic_ids = dict.fromkeys(t.topic_id for t in asked if t.topic_id != ZERO_UUID)
@@ -158,7 +158,7 @@ def _by_id(
     topic = image.topics_by_id.get(topic_id)
     if topic is None:
         code = ErrorCode.UNKNOWN_TOPIC_ID
-    elif denial := caller.denial(Right.DESCRIBE_TOPIC, topic.name):
+    elif denial := caller.denial(Permission.DESCRIBE_TOPIC, topic.name):
         code = denial.code
     else:
         return topic
@@ -170,9 +170,9 @@ def _by_name(
 ) -> TopicImage | MetadataResponseTopic:
     """Return the topic's image, or an error entry if it is unauthorized, illegal or unknown."""
     topic = image.topics.get(name)
-    denial = caller.denial(Right.DESCRIBE_TOPIC, name)
-    if not denial and topic is None and creates and not caller.may(Right.CREATE_IN_CLUSTER):
-        denial = caller.denial(Right.CREATE_TOPIC, name)
+    denial = caller.denial(Permission.DESCRIBE_TOPIC, name)
+    if not denial and topic is None and creates and not caller.may(Permission.CREATE_IN_CLUSTER):
+        denial = caller.denial(Permission.CREATE_TOPIC, name)
     if denial:
         return MetadataResponseTopic(error_code=int(denial.code), name=name)
     if topic is not None:

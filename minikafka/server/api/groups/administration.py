@@ -33,7 +33,7 @@ from minikafka.server.api.coordinator_listing import respond_with_listing
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
@@ -45,7 +45,7 @@ _MESSAGE_SINCE = 6
 _DELETED = "group %s and its offsets were deleted by %s"
 
 
-@handles(ApiKey.LIST_GROUPS, checks=[Right.DESCRIBE_CLUSTER, Right.DESCRIBE_GROUP])
+@handles(ApiKey.LIST_GROUPS, checks=[Permission.DESCRIBE_CLUSTER, Permission.DESCRIBE_GROUP])
 def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[None]:
     """List the groups that this broker coordinates and that the client may describe.
 
@@ -53,11 +53,13 @@ def list_groups(context: RequestContext, request: ListGroupsRequest) -> Steps[No
     coordinator partition is loading.
     """
     caller = context.caller
-    sees_all = caller.may(Right.DESCRIBE_CLUSTER)
+    sees_all = caller.may(Permission.DESCRIBE_CLUSTER)
 
     def list_shard(shard: GroupCoordinatorShard) -> Iterator[ListedGroup | None]:
         for group in shard.list_groups(request.states_filter, request.types_filter):
-            yield group if sees_all or caller.may(Right.DESCRIBE_GROUP, group.group_id) else None
+            yield (
+                group if sees_all or caller.may(Permission.DESCRIBE_GROUP, group.group_id) else None
+            )
 
     return respond_with_listing(
         context,
@@ -87,7 +89,7 @@ def refuse_descriptions(
     )
 
 
-@handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Right.DESCRIBE_GROUP])
+@handles(ApiKey.DESCRIBE_GROUPS, refusal=refuse_descriptions, checks=[Permission.DESCRIBE_GROUP])
 def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> Steps[None]:
     """Describe the requested classic groups. Errors are reported per group."""
     caller = context.caller
@@ -107,7 +109,7 @@ def describe_groups(context: RequestContext, request: DescribeGroupsRequest) -> 
     )
     for index, group_id in enumerate(request.groups):
         waiter = whole.part(index, partial(_refuse_description, context, group_id))
-        if denial := caller.denial(Right.DESCRIBE_GROUP, group_id):
+        if denial := caller.denial(Permission.DESCRIBE_GROUP, group_id):
             waiter.fail(denial)
         else:
             context.services.groups.read(group_id, waiter, partial(describe, group_id))
@@ -127,7 +129,7 @@ def refuse_deletions(
     )
 
 
-@handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Right.DELETE_GROUP])
+@handles(ApiKey.DELETE_GROUPS, refusal=refuse_deletions, checks=[Permission.DELETE_GROUP])
 def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Steps[None]:
     """Delete the requested groups, which must have no members. Errors are reported per group."""
     wanted = list(dict.fromkeys(request.groups_names))
@@ -140,7 +142,7 @@ def delete_groups(context: RequestContext, request: DeleteGroupsRequest) -> Step
     )
     for index, group_id in enumerate(wanted):
         waiter = whole.part(index, partial(_refuse_deletion, group_id))
-        if denial := context.caller.denial(Right.DELETE_GROUP, group_id):
+        if denial := context.caller.denial(Permission.DELETE_GROUP, group_id):
             waiter.fail(denial)
         else:
             deletion = partial(_delete, context, group_id, waiter)

@@ -30,7 +30,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import GROUP_VERSION
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import Struct
@@ -67,8 +67,8 @@ def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
 @handles(
     ApiKey.CONSUMER_GROUP_HEARTBEAT,
     refusal=refuse_with_reason,
-    needs=[Right.READ_GROUP],
-    checks=[Right.DESCRIBE_TOPIC],
+    needs=[Permission.READ_GROUP],
+    checks=[Permission.DESCRIBE_TOPIC],
 )
 def consumer_group_heartbeat(
     context: RequestContext, request: ConsumerGroupHeartbeatRequest
@@ -77,7 +77,7 @@ def consumer_group_heartbeat(
     require_protocol(context, _PROTOCOL, GROUP_VERSION)
     caller = context.caller
     for name in request.subscribed_topic_names or ():
-        caller.require(Right.DESCRIBE_TOPIC, name)
+        caller.require(Permission.DESCRIBE_TOPIC, name)
     kind = _PendingResubscription if _resubscribes(request) else PendingResponse
     pending = kind(context, request, refuse_with_reason)
     client = client_of(context)
@@ -106,7 +106,7 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
 @handles(
     ApiKey.CONSUMER_GROUP_DESCRIBE,
     refusal=_DESCRIBER.refuse,
-    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+    checks=[Permission.DESCRIBE_GROUP, Permission.DESCRIBE_TOPIC],
 )
 def describe_consumer_groups(
     context: RequestContext, request: ConsumerGroupDescribeRequest

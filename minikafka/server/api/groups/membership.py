@@ -19,7 +19,7 @@ from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
 from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _NULL_PROTOCOL_SINCE = 7
 
@@ -47,7 +47,7 @@ class PendingJoin(PendingResponse):
         super().answer(response)
 
 
-@handles(ApiKey.JOIN_GROUP, refusal=refuse_join, needs=[Right.READ_GROUP])
+@handles(ApiKey.JOIN_GROUP, refusal=refuse_join, needs=[Permission.READ_GROUP])
 def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     """Add a member to a group, or let an existing member join the group's next generation."""
     require_group_id(request.group_id)
@@ -62,7 +62,7 @@ def join_group(context: RequestContext, request: JoinGroupRequest) -> None:
     )
 
 
-@handles(ApiKey.SYNC_GROUP, needs=[Right.READ_GROUP])
+@handles(ApiKey.SYNC_GROUP, needs=[Permission.READ_GROUP])
 def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     """Respond with the member's assignment. The group leader's request carries all assignments."""
     require_group_id(request.group_id)
@@ -75,7 +75,7 @@ def sync_group(context: RequestContext, request: SyncGroupRequest) -> None:
     )
 
 
-@handles(ApiKey.HEARTBEAT, needs=[Right.READ_GROUP])
+@handles(ApiKey.HEARTBEAT, needs=[Permission.READ_GROUP])
 def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     """Extend the member's session and report whether a rebalance is in progress."""
     require_group_id(request.group_id)
@@ -87,7 +87,7 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
     )
 
 
-@handles(ApiKey.LEAVE_GROUP, needs=[Right.READ_GROUP])
+@handles(ApiKey.LEAVE_GROUP, needs=[Permission.READ_GROUP])
 def leave_group(context: RequestContext, request: LeaveGroupRequest) -> None:
     """Remove members from a group, at their own request or at an administrator's."""
     require_group_id(request.group_id)

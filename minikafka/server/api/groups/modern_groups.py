@@ -11,7 +11,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.coordinators.group.classic.member import Client
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.metadata.features import require_feature
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -71,7 +71,7 @@ class Describer(NamedTuple):
         whole = LongResponse(context, request, self.refuse, count, partial(_response, context))
         for index, group_id in enumerate(request.group_ids):
             waiter = whole.part(index, partial(self._refuse_group, group_id))
-            if denial := context.caller.denial(Right.DESCRIBE_GROUP, group_id):
+            if denial := context.caller.denial(Permission.DESCRIBE_GROUP, group_id):
                 waiter.fail(denial)
             elif not group_id:
                 waiter.fail(KafkaError(ErrorCode.INVALID_GROUP_ID))
@@ -90,7 +90,7 @@ class Describer(NamedTuple):
         caller = context.caller
         group = self.describe(shard.state, group_id)
         names = dict.fromkeys(self.topics_in(group))
-        if any(caller.denial(Right.DESCRIBE_TOPIC, name) for name in names):
+        if any(caller.denial(Permission.DESCRIBE_TOPIC, name) for name in names):
             raise KafkaError(
                 ErrorCode.TOPIC_AUTHORIZATION_FAILED,
                 "The group has described topic(s) that the client is not authorized to describe.",

@@ -29,7 +29,7 @@ from minikafka.server.api.groups.refused_partitions import (
 )
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, refuse_with_error_code
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _TOPIC_IDS_SINCE = 10
 
@@ -55,7 +55,10 @@ def _refused(topic: OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitRe
 
 
 @handles(
-    ApiKey.OFFSET_COMMIT, refusal=refuse_commit, needs=[Right.READ_GROUP], checks=[Right.READ_TOPIC]
+    ApiKey.OFFSET_COMMIT,
+    refusal=refuse_commit,
+    needs=[Permission.READ_GROUP],
+    checks=[Permission.READ_TOPIC],
 )
 def offset_commit(
     context: RequestContext, request: OffsetCommitRequest
@@ -93,7 +96,7 @@ def _name_topics(
     return [_refused(topic, ErrorCode.UNKNOWN_TOPIC_ID) for topic in unknown]
 
 
-@handles(ApiKey.OFFSET_DELETE, needs=[Right.DELETE_GROUP], checks=[Right.READ_TOPIC])
+@handles(ApiKey.OFFSET_DELETE, needs=[Permission.DELETE_GROUP], checks=[Permission.READ_TOPIC])
 def offset_delete(context: RequestContext, request: OffsetDeleteRequest) -> None:
     """Delete a group's committed offsets. Unknown and unauthorized partitions fail individually."""
     require_group_id(request.group_id)

@@ -27,7 +27,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.group.coordinator_shard import GroupCoordinatorShard
@@ -47,7 +47,9 @@ def refuse_fetch(
 
 
 @handles(
-    ApiKey.OFFSET_FETCH, refusal=refuse_fetch, checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC]
+    ApiKey.OFFSET_FETCH,
+    refusal=refuse_fetch,
+    checks=[Permission.DESCRIBE_GROUP, Permission.DESCRIBE_TOPIC],
 )
 def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> Steps[None]:
     """Fetch the committed offsets of the requested groups. Errors are reported per group."""
@@ -57,7 +59,7 @@ def offset_fetch(context: RequestContext, request: OffsetFetchRequest) -> Steps[
     )
     for index, group in enumerate(groups):
         waiter = whole.part(index, partial(_refuse_group, group.group_id))
-        if denial := context.caller.denial(Right.DESCRIBE_GROUP, group.group_id):
+        if denial := context.caller.denial(Permission.DESCRIBE_GROUP, group.group_id):
             waiter.fail(denial)
         else:
             refused = _take_refused_topics(context, group)
@@ -76,7 +78,7 @@ def _fetch(
     found = coordinator.fetch_offsets(group, require_stable=require_stable)
     if group.topics is None:
         caller = context.caller
-        found.topics = [t for t in found.topics if caller.may(Right.DESCRIBE_TOPIC, t.name)]
+        found.topics = [t for t in found.topics if caller.may(Permission.DESCRIBE_TOPIC, t.name)]
     _ids_for_names(context, found)
     found.topics.extend(refused)
     return found
@@ -109,7 +111,7 @@ def _take_refused_topics(
         try:
             if context.version >= _TOPIC_IDS_SINCE:
                 topic.name = _name_of(context, topic)
-            context.caller.require(Right.DESCRIBE_TOPIC, topic.name)
+            context.caller.require(Permission.DESCRIBE_TOPIC, topic.name)
         except KafkaError as error:
             refused.append(_refuse_topic(topic, error))
         else:

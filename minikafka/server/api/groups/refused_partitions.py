@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from minikafka.protocol.errors import ErrorCode
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,7 +31,7 @@ def take_refused_partitions(
     image, caller = context.services.image, context.caller
     refused = []
     for topic in topics:
-        if denial := caller.denial(Right.READ_TOPIC, topic.name):
+        if denial := caller.denial(Permission.READ_TOPIC, topic.name):
             refused.append(refuse(topic, denial.code))
             topic.partitions = []
             continue

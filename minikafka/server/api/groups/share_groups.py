@@ -22,7 +22,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime, Decision
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 @handles(
     ApiKey.SHARE_GROUP_HEARTBEAT,
     refusal=refuse_with_reason,
-    needs=[Right.READ_GROUP],
-    checks=[Right.DESCRIBE_TOPIC],
+    needs=[Permission.READ_GROUP],
+    checks=[Permission.DESCRIBE_TOPIC],
 )
 def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatRequest) -> None:
     """Authorize a member's heartbeat and pass it to the group coordinator.
@@ -43,7 +43,7 @@ def share_group_heartbeat(context: RequestContext, request: ShareGroupHeartbeatR
     services = context.services
     require_feature(services.image.features, SHARE_VERSION)
     for name in request.subscribed_topic_names or ():
-        context.caller.require(Right.DESCRIBE_TOPIC, name)
+        context.caller.require(Permission.DESCRIBE_TOPIC, name)
     pending = PendingResponse(context, request, refuse_with_reason)
 
     def decide(shard: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
@@ -63,7 +63,7 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _assigned_topics)
 @handles(
     ApiKey.SHARE_GROUP_DESCRIBE,
     refusal=_DESCRIBER.refuse,
-    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+    checks=[Permission.DESCRIBE_GROUP, Permission.DESCRIBE_TOPIC],
 )
 def describe_share_groups(
     context: RequestContext, request: ShareGroupDescribeRequest

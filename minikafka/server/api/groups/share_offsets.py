@@ -25,7 +25,7 @@ from minikafka.server.api.groups.group_ids import require_group_id
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 def _readable_topic(context: RequestContext, name: str) -> TopicImage | KafkaError:
     """Return the topic's image, or an error if it is unknown or the client may not read it."""
     return (
-        context.caller.denial(Right.READ_TOPIC, name)
+        context.caller.denial(Permission.READ_TOPIC, name)
         or context.services.image.topics.get(name)
         or KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     )
@@ -50,7 +50,9 @@ def _fail(
         answer.error_code, answer.error_message = int(error.code), error.message
 
 
-@handles(ApiKey.ALTER_SHARE_GROUP_OFFSETS, needs=[Right.READ_GROUP], checks=[Right.READ_TOPIC])
+@handles(
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS, needs=[Permission.READ_GROUP], checks=[Permission.READ_TOPIC]
+)
 async def alter_share_group_offsets(
     context: RequestContext, request: AlterShareGroupOffsetsRequest
 ) -> AlterShareGroupOffsetsResponse:
@@ -87,7 +89,11 @@ async def alter_share_group_offsets(
     return response
 
 
-@handles(ApiKey.DELETE_SHARE_GROUP_OFFSETS, needs=[Right.DELETE_GROUP], checks=[Right.READ_TOPIC])
+@handles(
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS,
+    needs=[Permission.DELETE_GROUP],
+    checks=[Permission.READ_TOPIC],
+)
 async def delete_share_group_offsets(
     context: RequestContext, request: DeleteShareGroupOffsetsRequest
 ) -> DeleteShareGroupOffsetsResponse:

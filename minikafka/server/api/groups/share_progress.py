@@ -32,7 +32,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import SHARE_VERSION, require_feature
 from minikafka.server.metadata.image import NO_LEADER
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -61,7 +61,7 @@ def refuse_offsets(
 @handles(
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
     refusal=refuse_offsets,
-    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+    checks=[Permission.DESCRIBE_GROUP, Permission.DESCRIBE_TOPIC],
 )
 async def describe_share_group_offsets(
     context: RequestContext, request: DescribeShareGroupOffsetsRequest
@@ -89,11 +89,11 @@ async def _describe(
     NOT_COORDINATOR.
     """
     services, group_id = context.services, group.group_id
-    context.caller.require(Right.DESCRIBE_GROUP, group_id)
+    context.caller.require(Permission.DESCRIBE_GROUP, group_id)
     described = DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
     asked: list[tuple[SharePartitionKey, str, DescribeShareGroupOffsetsResponsePartition]] = []
     for name, indexes in await _wanted(context, group):
-        denial = context.caller.denial(Right.DESCRIBE_TOPIC, name)
+        denial = context.caller.denial(Permission.DESCRIBE_TOPIC, name)
         topic = None if denial else services.image.topics.get(name)
         answers = DescribeShareGroupOffsetsResponseTopic(topic_name=name)
         described.topics.append(answers)
@@ -142,7 +142,8 @@ async def _wanted(
     return [
         (topics[topic_id].name, sorted(indexes))
         for topic_id, indexes in initialized.items()
-        if topic_id in topics and context.caller.may(Right.DESCRIBE_TOPIC, topics[topic_id].name)
+        if topic_id in topics
+        and context.caller.may(Permission.DESCRIBE_TOPIC, topics[topic_id].name)
     ]
 
 

@@ -33,7 +33,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.features import STREAMS_VERSION
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -67,8 +67,10 @@ class _PendingHeartbeat(PendingResponse):
         """
         context = self._context
         caller = context.caller
-        if not caller.may(Right.CREATE_IN_CLUSTER) and (
-            denied := [each.name for each in topics if caller.denial(Right.CREATE_TOPIC, each.name)]
+        if not caller.may(Permission.CREATE_IN_CLUSTER) and (
+            denied := [
+                each.name for each in topics if caller.denial(Permission.CREATE_TOPIC, each.name)
+            ]
         ):
             return f"Unauthorized to CREATE on topics {format_names(denied)}."
         failures = context.services.auto_topic_creation.create_streams_topics(
@@ -81,8 +83,8 @@ class _PendingHeartbeat(PendingResponse):
 @handles(
     ApiKey.STREAMS_GROUP_HEARTBEAT,
     refusal=refuse_with_reason,
-    needs=[Right.READ_GROUP],
-    checks=[Right.DESCRIBE_TOPIC, Right.CREATE_TOPIC, Right.CREATE_IN_CLUSTER],
+    needs=[Permission.READ_GROUP],
+    checks=[Permission.DESCRIBE_TOPIC, Permission.CREATE_TOPIC, Permission.CREATE_IN_CLUSTER],
 )
 def streams_group_heartbeat(context: RequestContext, request: StreamsGroupHeartbeatRequest) -> None:
     """Authorize a member's heartbeat and pass it to the group coordinator."""
@@ -91,7 +93,7 @@ def streams_group_heartbeat(context: RequestContext, request: StreamsGroupHeartb
         names = topic_names(request.topology.subtopologies)
         check_topic_names(names)
         for name in names:
-            context.caller.require(Right.DESCRIBE_TOPIC, name)
+            context.caller.require(Permission.DESCRIBE_TOPIC, name)
     pending = _PendingHeartbeat(context, request, refuse_with_reason)
     context.services.groups.write(
         request.group_id,
@@ -112,7 +114,7 @@ _DESCRIBER: Final = Describer(DescribedGroup, describe, _topics_of_topology)
 @handles(
     ApiKey.STREAMS_GROUP_DESCRIBE,
     refusal=_DESCRIBER.refuse,
-    checks=[Right.DESCRIBE_GROUP, Right.DESCRIBE_TOPIC],
+    checks=[Permission.DESCRIBE_GROUP, Permission.DESCRIBE_TOPIC],
 )
 def describe_streams_groups(
     context: RequestContext, request: StreamsGroupDescribeRequest

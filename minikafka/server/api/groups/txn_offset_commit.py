@@ -26,7 +26,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.transaction_verifier import TransactionSupportedOperation
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.protocol.types import TopicPartition
@@ -62,8 +62,8 @@ def _refused(topic: TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCo
 @handles(
     ApiKey.TXN_OFFSET_COMMIT,
     refusal=refuse_commit,
-    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
-    checks=[Right.READ_TOPIC],
+    needs=[Permission.WRITE_TRANSACTIONAL_ID, Permission.READ_GROUP],
+    checks=[Permission.READ_TOPIC],
 )
 def txn_offset_commit(
     context: RequestContext, request: TxnOffsetCommitRequest

@@ -44,7 +44,7 @@ from minikafka.server.replication.fetched_partitions import (
 )
 from minikafka.server.replication.partition import NO_EPOCH
 from minikafka.server.replication.reading import FetchParams, PartitionRead
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 READ_UNCOMMITTED = 0
 READ_COMMITTED = 1
@@ -80,14 +80,16 @@ def _at_every_partition(request: FetchRequest, error: KafkaError) -> FetchResult
     ]
 
 
-@handles(ApiKey.FETCH, refusal=refuse_fetch, checks=[Right.READ_TOPIC, Right.CLUSTER_ACTION])
+@handles(
+    ApiKey.FETCH, refusal=refuse_fetch, checks=[Permission.READ_TOPIC, Permission.CLUSTER_ACTION]
+)
 def fetch(context: RequestContext, request: FetchRequest) -> FetchResponse | None:
     """Read the requested partitions and respond when there is enough data or on timeout."""
     services, params = context.services, _params(context, request)
     if services.authorizer is not None:
         # A consumer's READ permission is checked later, when each partition is looked up.
         params.caller = context.caller
-        if params.replica_id != CONSUMER and params.caller.denial(Right.CLUSTER_ACTION):
+        if params.replica_id != CONSUMER and params.caller.denial(Permission.CLUSTER_ACTION):
             return _refuse_replica(context, request)
         services.fetch_sessions.guard(request, params.caller, params.replica_id)
     partitions, is_incremental = services.fetch_sessions.partitions_of(

@@ -34,7 +34,7 @@ from minikafka.runtime.slices import Steps
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles, per_item
 from minikafka.server.replication.partition import Partition
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 CONSUMER, DEBUGGING = -1, -2
 """The replica ids that identify a consumer and a debugging tool, which may also query followers."""
@@ -86,7 +86,7 @@ def refuse_list_offsets(
     )
 
 
-@handles(ApiKey.LIST_OFFSETS, refusal=refuse_list_offsets, checks=[Right.DESCRIBE_TOPIC])
+@handles(ApiKey.LIST_OFFSETS, refusal=refuse_list_offsets, checks=[Permission.DESCRIBE_TOPIC])
 def list_offsets(
     context: RequestContext, request: ListOffsetsRequest
 ) -> Steps[ListOffsetsResponse]:
@@ -109,7 +109,7 @@ def list_offsets(
     response = ListOffsetsResponse()
     for name, partitions in topics.items():
         answers: list[ListOffsetsPartitionResponse] = []
-        denial = context.caller.denial(Right.DESCRIBE_TOPIC, name)
+        denial = context.caller.denial(Permission.DESCRIBE_TOPIC, name)
         for wanted in partitions.values():
             try:
                 answer = denial or (yield from _offset(context, request, name, wanted, repeated))
@@ -258,7 +258,7 @@ def refuse_epochs(
 @handles(
     ApiKey.OFFSET_FOR_LEADER_EPOCH,
     refusal=refuse_epochs,
-    checks=[Right.CLUSTER_ACTION, Right.DESCRIBE_TOPIC],
+    checks=[Permission.CLUSTER_ACTION, Permission.DESCRIBE_TOPIC],
 )
 def offset_for_leader_epoch(
     context: RequestContext, request: OffsetForLeaderEpochRequest
@@ -287,8 +287,8 @@ def _end_of_epoch(
     FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
     """
     caller = context.caller
-    if not caller.may(Right.CLUSTER_ACTION):
-        caller.require(Right.DESCRIBE_TOPIC, topic)
+    if not caller.may(Permission.CLUSTER_ACTION):
+        caller.require(Permission.DESCRIBE_TOPIC, topic)
     partition = context.services.replicas.leader(
         topic, wanted.partition, wanted.current_leader_epoch
     )

@@ -34,7 +34,7 @@ from minikafka.server.replication.delayed_produce import DelayedProduce, Errors
 from minikafka.server.replication.partition import Partition
 from minikafka.server.replication.requested_partition import RequestedPartition
 from minikafka.server.replication.transaction_verification import Verified, is_transactional
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 Batches = dict[RequestedPartition, "memoryview | None"]
 ProduceResults = list[tuple[RequestedPartition, Appended | KafkaError]]
@@ -59,7 +59,9 @@ def refuse_produce(
 
 
 @handles(
-    ApiKey.PRODUCE, refusal=refuse_produce, checks=[Right.WRITE_TOPIC, Right.WRITE_TRANSACTIONAL_ID]
+    ApiKey.PRODUCE,
+    refusal=refuse_produce,
+    checks=[Permission.WRITE_TOPIC, Permission.WRITE_TRANSACTIONAL_ID],
 )
 def produce(context: RequestContext, request: ProduceRequest) -> Result:
     """Append each partition's batch and respond once it is replicated and flushed as required."""
@@ -71,7 +73,7 @@ def produce(context: RequestContext, request: ProduceRequest) -> Result:
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     denied = {}
     if context.services.authorizer is not None:
-        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
+        context.caller.require(Permission.WRITE_TRANSACTIONAL_ID, request.transactional_id)
         denied = _denied(context, request, batches)
     # Partitions that the producer may not write to must not be added to the transaction.
     allowed = {key: batches[key] for key in batches if key not in denied} if denied else batches
@@ -111,9 +113,9 @@ def _denied(context: RequestContext, request: ProduceRequest, batches: Batches) 
     errors: dict[object, KafkaError] = {}
     for topic in request.topic_data:
         if context.version < VERSION_OF_TOPIC_IDS:
-            error = caller.denial(Right.WRITE_TOPIC, topic.name)
+            error = caller.denial(Permission.WRITE_TOPIC, topic.name)
         elif known := by_id.get(topic.topic_id):
-            error = caller.denial(Right.WRITE_TOPIC, known.name)
+            error = caller.denial(Permission.WRITE_TOPIC, known.name)
         else:
             error = KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
         if error:

@@ -33,8 +33,8 @@ from minikafka.server.metadata.features import SHARE_VERSION, require_feature
 from minikafka.server.replication.fetch_metadata import FINAL_EPOCH, INITIAL_EPOCH
 from minikafka.server.replication.requested_partition import RequestedPartition
 from minikafka.server.replication.share.sessions import TopicIdPartition
-from minikafka.server.replication.share.share_partition import Demand
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.replication.share.share_partition import AcquireRequest
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -49,7 +49,7 @@ Acknowledged = dict[TopicIdPartition, KafkaError | None]
 BATCH_OPTIMIZED: Final = 0
 RECORD_LIMIT: Final = 1
 _MAX_MEMBER_ID_LENGTH: Final = 36
-_RIGHTS: Final = (Right.READ_GROUP, Right.READ_TOPIC)
+_RIGHTS: Final = (Permission.READ_GROUP, Permission.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
@@ -141,7 +141,7 @@ def _member(context: RequestContext, request: Request) -> tuple[str, str]:
     require_feature(context.services.image.features, SHARE_VERSION)
     if not request.group_id:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
-    context.caller.require(Right.READ_GROUP, request.group_id)
+    context.caller.require(Permission.READ_GROUP, request.group_id)
     if not request.member_id or len(request.member_id) > _MAX_MEMBER_ID_LENGTH:
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     return request.group_id, request.member_id
@@ -203,7 +203,7 @@ def _fetch(
     max_bytes = min(request.max_bytes, context.services.settings.fetch_max_bytes)
     if isinstance(context, MeteredContext):
         max_bytes = context.fetch_max_bytes(max_bytes)
-    demand = Demand(
+    demand = AcquireRequest(
         session.member_id,
         request.max_records,
         request.batch_size,

@@ -18,7 +18,7 @@ from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.protocol.errors import KafkaError
@@ -34,7 +34,7 @@ def refuse(context: RequestContext, request: Any, error: KafkaError) -> Message:
     return api.response_to(request, results)
 
 
-@handles(*STATE_APIS, refusal=refuse, needs=[Right.CLUSTER_ACTION])
+@handles(*STATE_APIS, refusal=refuse, needs=[Permission.CLUSTER_ACTION])
 def share_group_state(context: RequestContext, request: Any) -> Message | None:
     """Pass each partition of the request to its share coordinator shard.
 

@@ -30,7 +30,7 @@ from minikafka.server.dispatch.coordinator_responses import LongResponse
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.regex.errors import PatternError
 from minikafka.server.regex.pattern import Pattern
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.coordinator_shard import (
@@ -39,14 +39,14 @@ if TYPE_CHECKING:
     from minikafka.server.security.authorizer.caller import Caller
 
 
-@handles(ApiKey.LIST_TRANSACTIONS, checks=[Right.DESCRIBE_TRANSACTIONAL_ID])
+@handles(ApiKey.LIST_TRANSACTIONS, checks=[Permission.DESCRIBE_TRANSACTIONAL_ID])
 def list_all(context: RequestContext, request: ListTransactionsRequest) -> Steps[None]:
     """List this broker's transactions that match the filters and that the client may describe.
 
     The whole request fails while any coordinator partition is loading. Raises
     INVALID_REGULAR_EXPRESSION if the pattern is invalid.
     """
-    caller, describe = context.caller, Right.DESCRIBE_TRANSACTIONAL_ID
+    caller, describe = context.caller, Permission.DESCRIBE_TRANSACTIONAL_ID
     pattern = _pattern(request.transactional_id_pattern)
     wall_ms = context.services.wall_clock.now_ms()
     unknown_states = [each for each in request.state_filters if each not in STATES]
@@ -100,7 +100,7 @@ def refuse_descriptions(
 @handles(
     ApiKey.DESCRIBE_TRANSACTIONS,
     refusal=refuse_descriptions,
-    checks=[Right.DESCRIBE_TRANSACTIONAL_ID, Right.DESCRIBE_TOPIC],
+    checks=[Permission.DESCRIBE_TRANSACTIONAL_ID, Permission.DESCRIBE_TOPIC],
 )
 def describe_all(context: RequestContext, request: DescribeTransactionsRequest) -> Steps[None]:
     """Describe each transactional id. Errors are reported per id."""
@@ -114,7 +114,7 @@ def describe_all(context: RequestContext, request: DescribeTransactionsRequest) 
     )
     for index, transactional_id in enumerate(ids):
         waiter = whole.part(index, partial(_refuse_description, transactional_id))
-        if denial := caller.denial(Right.DESCRIBE_TRANSACTIONAL_ID, transactional_id):
+        if denial := caller.denial(Permission.DESCRIBE_TRANSACTIONAL_ID, transactional_id):
             waiter.fail(denial)
         else:
             query = partial(_describe, caller, transactional_id)
@@ -127,5 +127,7 @@ def _describe(
 ) -> describe_transactions.TransactionState:
     """Describe one transactional id, omitting the topics that `caller` may not describe."""
     state = shard.describe(transactional_id)
-    state.topics = [each for each in state.topics if caller.may(Right.DESCRIBE_TOPIC, each.topic)]
+    state.topics = [
+        each for each in state.topics if caller.may(Permission.DESCRIBE_TOPIC, each.topic)
+    ]
     return state

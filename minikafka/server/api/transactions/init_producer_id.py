@@ -17,7 +17,7 @@ from minikafka.protocol.messages.init_producer_id import (
 from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import PendingResponse
 from minikafka.server.dispatch.handlers import handles
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 _NONE = -1
 _FENCED_SINCE = 4
@@ -36,7 +36,7 @@ def refuse_producer(
 @handles(
     ApiKey.INIT_PRODUCER_ID,
     refusal=refuse_producer,
-    checks=[Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC, Right.IDEMPOTENT_WRITE],
+    checks=[Permission.WRITE_TRANSACTIONAL_ID, Permission.WRITE_TOPIC, Permission.IDEMPOTENT_WRITE],
 )
 def init_producer_id(
     context: RequestContext, request: InitProducerIdRequest
@@ -49,9 +49,9 @@ def init_producer_id(
     """
     caller = context.caller
     if request.transactional_id is not None:
-        caller.require(Right.WRITE_TRANSACTIONAL_ID, request.transactional_id)
-    elif not caller.may_on_any(Right.WRITE_TOPIC):  # KIP-679
-        caller.require(Right.IDEMPOTENT_WRITE)
+        caller.require(Permission.WRITE_TRANSACTIONAL_ID, request.transactional_id)
+    elif not caller.may_on_any(Permission.WRITE_TOPIC):  # KIP-679
+        caller.require(Permission.IDEMPOTENT_WRITE)
     if (request.producer_id == _NONE) != (request.producer_epoch == _NONE):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
     if request.transactional_id is not None:

@@ -32,7 +32,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.coordinator_responses import CombinedResponse, PendingResponse
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC, INTERNAL_TOPICS
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CurrentTime, Decision, Waiter
@@ -89,7 +89,7 @@ def _results(
 @handles(
     ApiKey.ADD_PARTITIONS_TO_TXN,
     refusal=refuse_partitions,
-    checks=[Right.CLUSTER_ACTION, Right.WRITE_TRANSACTIONAL_ID, Right.WRITE_TOPIC],
+    checks=[Permission.CLUSTER_ACTION, Permission.WRITE_TRANSACTIONAL_ID, Permission.WRITE_TOPIC],
 )
 def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRequest) -> None:
     """Add partitions to each transaction of the request, or verify that they were added.
@@ -97,10 +97,12 @@ def add_partitions_to_txn(context: RequestContext, request: AddPartitionsToTxnRe
     If one partition of a transaction is rejected, none of that transaction's partitions is added.
     """
     if context.version >= _BATCHED_SINCE:
-        context.caller.require(Right.CLUSTER_ACTION)
+        context.caller.require(Permission.CLUSTER_ACTION)
         transactions = request.transactions
     else:
-        context.caller.require(Right.WRITE_TRANSACTIONAL_ID, request.v3_and_below_transactional_id)
+        context.caller.require(
+            Permission.WRITE_TRANSACTIONAL_ID, request.v3_and_below_transactional_id
+        )
         transactions = [
             AddPartitionsToTxnTransaction(
                 transactional_id=request.v3_and_below_transactional_id,
@@ -149,7 +151,8 @@ def _refused_partitions(
     refused = {}
     for topic in transaction.topics:
         is_denied = checks_acls and (
-            topic.name in INTERNAL_TOPICS or context.caller.denial(Right.WRITE_TOPIC, topic.name)
+            topic.name in INTERNAL_TOPICS
+            or context.caller.denial(Permission.WRITE_TOPIC, topic.name)
         )
         for index in topic.partitions:
             if is_denied:
@@ -205,7 +208,7 @@ def refuse_offsets(
 @handles(
     ApiKey.ADD_OFFSETS_TO_TXN,
     refusal=refuse_offsets,
-    needs=[Right.WRITE_TRANSACTIONAL_ID, Right.READ_GROUP],
+    needs=[Permission.WRITE_TRANSACTIONAL_ID, Permission.READ_GROUP],
 )
 def add_offsets_to_txn(context: RequestContext, request: AddOffsetsToTxnRequest) -> None:
     """Add the group's partition of `__consumer_offsets` to the transaction."""
@@ -234,7 +237,7 @@ def refuse_end(
     return EndTxnResponse(error_code=error_code_for_version(context, error))
 
 
-@handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Right.WRITE_TRANSACTIONAL_ID])
+@handles(ApiKey.END_TXN, refusal=refuse_end, needs=[Permission.WRITE_TRANSACTIONAL_ID])
 def end_txn(context: RequestContext, request: EndTxnRequest) -> None:
     """Commit or abort a transaction.
 

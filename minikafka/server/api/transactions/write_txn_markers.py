@@ -26,7 +26,7 @@ from minikafka.server.dispatch.context import RequestContext
 from minikafka.server.dispatch.handlers import handles
 from minikafka.server.metadata.topic_names import CONSUMER_OFFSETS_TOPIC
 from minikafka.server.replication.delayed_produce import DelayedProduce, Errors
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.server.replication.partition import Partition
@@ -64,7 +64,7 @@ def refuse_markers(
 @handles(
     ApiKey.WRITE_TXN_MARKERS,
     refusal=refuse_markers,
-    checks=[Right.CLUSTER_ACTION, Right.ALTER_CLUSTER],
+    checks=[Permission.CLUSTER_ACTION, Permission.ALTER_CLUSTER],
 )
 def write_txn_markers(
     context: RequestContext, request: WriteTxnMarkersRequest
@@ -74,8 +74,8 @@ def write_txn_markers(
     Raises CLUSTER_AUTHORIZATION_FAILED unless the client has ALTER or CLUSTER_ACTION on the
     cluster.
     """
-    if not context.caller.may(Right.ALTER_CLUSTER):
-        context.caller.require(Right.CLUSTER_ACTION)
+    if not context.caller.may(Permission.ALTER_CLUSTER):
+        context.caller.require(Permission.CLUSTER_ACTION)
     required_offsets: dict[Partition, int] = {}
     results: _Results = []
     response = WriteTxnMarkersResponse()

@@ -15,7 +15,7 @@ from minikafka.protocol.errors import ErrorCode, KafkaError
 from minikafka.server.replication.delayed_fetch import UNRESOLVED
 from minikafka.server.replication.share.log_batches import LogBatches
 from minikafka.server.replication.share.sessions import TopicIdPartition
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from minikafka.runtime.disk import FileRegion
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from minikafka.server.broker_services.share.partition_manager import SharePartitionManager
     from minikafka.server.network.exchange import Exchange
     from minikafka.server.replication.share.sessions import ShareSession
-    from minikafka.server.replication.share.share_partition import Acquired, Demand
+    from minikafka.server.replication.share.share_partition import Acquired, AcquireRequest
     from minikafka.server.security.authorizer.caller import Caller
     from minikafka.server.settings.group_configs import DeliveryConfig
 
@@ -48,7 +48,7 @@ ShareFetchResults = dict[TopicIdPartition, AcquiredRecords | KafkaError]
 class ShareFetchParams:
     """The limits of a share fetch and the client that sent it."""
 
-    demand: Demand
+    demand: AcquireRequest
     min_bytes: int
     max_bytes: int
     caller: Caller
@@ -82,7 +82,7 @@ class DelayedShareFetch:
         session, params, parts = self._session, self._params, self._manager.parts
         if session.waiting is not None:  # The client has abandoned that earlier fetch.
             session.waiting.give_up()
-        session.look_at_all_if_due(int(parts.loop.time() * 1000))
+        session.recheck_all_if_due(int(parts.loop.time() * 1000))
         self._resolve()
         if params.max_bytes <= 0 or params.demand.max_records <= 0:
             self._complete(self._results)
@@ -192,7 +192,7 @@ class DelayedShareFetch:
             return None
         replica, params = led.replica, self._params
         try:
-            params.caller.require(Right.READ_TOPIC, replica.topic)
+            params.caller.require(Permission.READ_TOPIC, replica.topic)
             state = led.prepare()
             offset = None if state is None else state.next_fetch_offset(config)
             if offset is None:
@@ -219,7 +219,7 @@ class DelayedShareFetch:
         self,
         topic_partition: TopicIdPartition,
         region: FileRegion,
-        demand: Demand,
+        demand: AcquireRequest,
         config: DeliveryConfig,
     ) -> list[Acquired]:
         """Acquire records from `region` and shrink it to the batches that contain them."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from minikafka.protocol.errors import ErrorCode, KafkaError, error_code
 from minikafka.protocol.messages import write_share_group_state as write
-from minikafka.server.broker_services.share.persister import COORDINATOR_AWAY
+from minikafka.server.broker_services.share.persister import COORDINATOR_UNAVAILABLE_ERRORS
 from minikafka.server.coordinators.share.state import UNKNOWN, state_batches
 from minikafka.server.replication.share.share_partition import SharePartition
 from minikafka.server.settings.resources import offset_reset_duration_ms
@@ -269,7 +269,9 @@ class LedSharePartition:
             return
         code = arguments[-1].error_code
         # Retry, because closing would lose the locks and the changes that are not stored yet.
-        if code in COORDINATOR_AWAY or (code and self.state is not None and code not in _OUTDATED):
+        if code in COORDINATOR_UNAVAILABLE_ERRORS or (
+            code and self.state is not None and code not in _OUTDATED
+        ):
             if not self._is_failing:
                 text = "share group %s: the share coordinator of %s failed, retrying: %s"
                 logger.warning(text, *self._names, error_code(code).name)

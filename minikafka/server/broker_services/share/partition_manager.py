@@ -13,7 +13,7 @@ from minikafka.server.broker_services.share.led_partition import LedSharePartiti
 from minikafka.server.coordinators.share.state import SharePartitionKey
 from minikafka.server.replication.share.acknowledgements import validate
 from minikafka.server.replication.share.sessions import ShareSession, ShareSessionCache
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -130,5 +130,5 @@ class SharePartitionManager:
         topic = self._image.topics_by_id.get(topic_partition[0])
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-        caller.require(Right.READ_TOPIC, topic.name)
+        caller.require(Permission.READ_TOPIC, topic.name)
         return self.parts.replicas.leader(topic.name, topic_partition[1])

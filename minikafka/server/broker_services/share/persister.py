@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.share.state import SharePartitionKey
     from minikafka.server.coordinators.share_service import ShareCoordinators
 
-COORDINATOR_AWAY: Final = (
+COORDINATOR_UNAVAILABLE_ERRORS: Final = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_COORDINATOR,
@@ -59,7 +59,7 @@ class Persister:
     """Reads and writes the state of share partitions on their coordinators.
 
     Each method calls `done` exactly once with the partition's result, possibly before it returns.
-    If no coordinator is available for ten seconds, the result has an error from `COORDINATOR_AWAY`.
+    If no coordinator is available for ten seconds, the result has an error from `COORDINATOR_UNAVAILABLE_ERRORS`.
     """
 
     def __init__(
@@ -180,7 +180,7 @@ class Persister:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The coordinator's metadata may lag.
             topic = self._image.topics_by_id.get(key.topic_id)
             return topic is not None and key.partition in topic.partitions
-        return code in COORDINATOR_AWAY
+        return code in COORDINATOR_UNAVAILABLE_ERRORS
 
 
 def _request(calls: list[_Call]) -> Message:

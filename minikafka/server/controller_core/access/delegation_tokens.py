@@ -31,7 +31,7 @@ from minikafka.protocol.records.metadata.remove_delegation_token_record import (
 )
 from minikafka.server.controller_core.decision import Decision
 from minikafka.server.metadata.delegation_tokens import is_expired, token_hmac
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 from minikafka.server.settings.kinds import LONG_MAX, SHORT_MAX
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ FEATURE_3_6_IV2: Final = 14
 _VERSION_OF_REQUESTER: Final = 3
 
 
-def require_own_login(principal: KafkaPrincipal) -> None:
+def require_non_token_authentication(principal: KafkaPrincipal) -> None:
     """Reject clients that are anonymous or that authenticated with a delegation token.
 
     Without this check, the holder of a token could keep creating new tokens forever. Raises
@@ -69,10 +69,10 @@ def create_delegation_token(
         UNSUPPORTED_VERSION: The metadata.version does not support delegation tokens.
     """
     requester, wall_ms = context.caller.principal, context.wall_ms
-    require_own_login(requester)
+    require_non_token_authentication(requester)
     owner = owner_of(request, requester)
     if str(owner) != str(requester):
-        context.caller.require(Right.CREATE_TOKENS_OF_USER, str(owner))
+        context.caller.require(Permission.CREATE_TOKENS_OF_USER, str(owner))
     renewers = [
         KafkaPrincipal(each.principal_type, each.principal_name) for each in request.renewers
     ]
@@ -137,7 +137,7 @@ def renew_delegation_token(
     Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_EXPIRED` or
     `DELEGATION_TOKEN_OWNER_MISMATCH`.
     """
-    require_own_login(context.caller.principal)
+    require_non_token_authentication(context.caller.principal)
     token = _find(state, request.hmac)
     _require_valid(token, context.wall_ms)
     _require_owner_or_renewer(token, context.caller.principal)
@@ -155,7 +155,7 @@ def expire_delegation_token(
     Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_OWNER_MISMATCH` or
     `DELEGATION_TOKEN_EXPIRED`.
     """
-    require_own_login(context.caller.principal)
+    require_non_token_authentication(context.caller.principal)
     token = _find(state, request.hmac)
     _require_owner_or_renewer(token, context.caller.principal)
     if request.expiry_time_period_ms < 0:

@@ -43,7 +43,7 @@ from minikafka.server.controller_core.replicas.leadership import (
     handle_broker_unfenced,
     handle_directories_offline,
 )
-from minikafka.server.metadata.directory_ids import names_a_directory
+from minikafka.server.metadata.directory_ids import is_real_directory
 from minikafka.server.metadata.features import METADATA_VERSION
 from minikafka.server.metadata.record_versions import FEATURE_4_3_IV0
 
@@ -110,7 +110,7 @@ def _check_directories(state: ControllerState, request: BrokerRegistrationReques
     directories = request.log_dirs
     if not directories:
         raise _invalid("No directories specified in request")
-    if not all(map(names_a_directory, directories)):
+    if not all(map(is_real_directory, directories)):
         raise _invalid("Reserved directory ID in request")
     if len(set(directories)) < len(directories):
         raise _invalid("Duplicate directory ID in request")

@@ -12,7 +12,7 @@ from minikafka.server.coordinators.decision import CoordinatorRecord
 from minikafka.server.coordinators.runtime.latest_records import (
     LatestRecords,
     PendingRecord,
-    UnopenedBatch,
+    UndecodedBatch,
 )
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class CoordinatorLoader:
         replayed = 0
         while remaining and replayed < _PIECE_RECORDS:
             entry = remaining.pop()
-            if isinstance(entry, UnopenedBatch):
+            if isinstance(entry, UndecodedBatch):
                 records = decode_records(entry.batch)
                 for record in records:
                     self._replay(record)

@@ -30,14 +30,14 @@ class PendingRecord(NamedTuple):
     record: Record
 
 
-class UnopenedBatch(NamedTuple):
+class UndecodedBatch(NamedTuple):
     """A batch that is kept undecoded until it is replayed as a whole."""
 
     base_offset: int
     batch: bytes
 
 
-Entry = Record | PendingRecord | UnopenedBatch
+Entry = Record | PendingRecord | UndecodedBatch
 """A record or batch to replay. The first field of each type is its offset in the log."""
 
 _offset_of = itemgetter(0)
@@ -70,7 +70,7 @@ class LatestRecords:
         if known is not None:
             around = known[1].unpack_from(batch, HEADER_BYTES)
             if entries.pop(around, None) is not None:
-                entries[around] = UnopenedBatch(header.base_offset, batch)
+                entries[around] = UndecodedBatch(header.base_offset, batch)
                 return
         records = decode_records(batch)
         if records and records[0].key in entries and self._keep_whole(header, batch, records):
@@ -97,7 +97,7 @@ class LatestRecords:
         for record in records:
             self._entries.pop(record.key, None)
         around = layout.unpack_from(batch, HEADER_BYTES)
-        self._entries[around] = UnopenedBatch(header.base_offset, batch)
+        self._entries[around] = UndecodedBatch(header.base_offset, batch)
         return True
 
     def _add_special(self, header: BatchHeader, batch: bytes) -> None:

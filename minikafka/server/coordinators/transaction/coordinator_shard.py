@@ -52,13 +52,13 @@ _UNFINISHED = (
 class TransactionCoordinatorShard:
     """Holds the transactions of one partition and implements `interfaces.CoordinatorShard`."""
 
-    __slots__ = ("_next_check_ms", "_unended", "state")
+    __slots__ = ("_next_check_ms", "_unfinished", "state")
 
     schemas = TRANSACTION
 
     def __init__(self, rules: TransactionRules) -> None:
         self.state = TransactionsState(rules)
-        self._unended: dict[str, None] = {}
+        self._unfinished: dict[str, None] = {}
         # The event loop time of the next timeout check. It is unused while no transaction is open.
         self._next_check_ms = 0
 
@@ -72,14 +72,14 @@ class TransactionCoordinatorShard:
         if value is None:
             state.transactions.pop(transactional_id, None)
             state.previous_epochs.pop(transactional_id, None)
-            self._unended.pop(transactional_id, None)
+            self._unfinished.pop(transactional_id, None)
             return
         assert isinstance(value, TransactionLogValue)
         transaction = state.transactions[transactional_id] = from_record(value)
         if transaction.state in _UNFINISHED:
-            self._unended[transactional_id] = None
+            self._unfinished[transactional_id] = None
         else:
-            self._unended.pop(transactional_id, None)
+            self._unfinished.pop(transactional_id, None)
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
         """Do nothing, because this topic has no transactional records."""
@@ -102,7 +102,7 @@ class TransactionCoordinatorShard:
 
     def next_deadline_ms(self) -> int | None:
         """Return the time of the next timeout check, or None if all transactions are finished."""
-        return self._next_check_ms if self._unended else None
+        return self._next_check_ms if self._unfinished else None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
         """Abort timed-out transactions and request the markers of those that are ending."""
@@ -110,12 +110,12 @@ class TransactionCoordinatorShard:
             return
         state = self.state
         self._next_check_ms = now.monotonic_ms + state.rules.timeout_check_interval_ms
-        for transactional_id in self._unended:
+        for transactional_id in self._unfinished:
             transaction = state.transactions[transactional_id]
             if transaction.is_ending:
                 markers_to_write = ending.markers_of(transactional_id, transaction)
                 decision.answer(state.rules.markers, markers_to_write)
-        ending.abort_timed_out(state, self._unended, decision, now)
+        ending.abort_timed_out(state, self._unfinished, decision, now)
 
     def expirable(self) -> list[str]:
         """Return all transactional ids."""
@@ -128,7 +128,7 @@ class TransactionCoordinatorShard:
         longest_ago_ms = now.wall_ms - self.state.rules.expiration_ms
         for transactional_id in self.expirable() if keys is None else keys:
             transaction = self.state.transactions.get(transactional_id)
-            if transaction is None or transactional_id in self._unended:
+            if transaction is None or transactional_id in self._unfinished:
                 continue
             if transaction.updated_ms <= longest_ago_ms:
                 decision.records.append(to_record(transactional_id, None, 0))

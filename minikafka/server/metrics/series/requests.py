@@ -15,7 +15,7 @@ from minikafka.runtime.clock import real_time_s
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from minikafka.server.dispatch.dispatcher import Dispatcher
+    from minikafka.server.dispatch.dispatcher import BrokerDispatcher
     from minikafka.server.dispatch.handlers import Api
     from minikafka.server.metrics.exposition import Exposition
     from minikafka.server.network.exchange import Exchange
@@ -45,7 +45,7 @@ class _Sample(NamedTuple):
 class RequestTimes:
     """Samples request latencies and keeps the recent samples under Kafka's request type names."""
 
-    def __init__(self, dispatcher: Dispatcher) -> None:
+    def __init__(self, dispatcher: BrokerDispatcher) -> None:
         self._dispatcher = dispatcher
         self._other_interceptor = dispatcher.interceptor
         self._samples: dict[str, deque[_Sample]] = {

@@ -84,7 +84,7 @@ class ShareSession:
         """Move a partition to the end of the candidates, so that the others are served first."""
         self.candidates[partition] = self.candidates.pop(partition, None)
 
-    def look_at_all_if_due(self, now_ms: int) -> None:
+    def recheck_all_if_due(self, now_ms: int) -> None:
         """Periodically make all partitions candidates, as ACLs or group offsets can change."""
         if now_ms - self._last_recheck_ms >= _RECHECK_INTERVAL_MS:
             self._last_recheck_ms = now_ms

@@ -59,7 +59,7 @@ class Batches(Protocol):
         ...
 
 
-class Demand(NamedTuple):
+class AcquireRequest(NamedTuple):
     """The number of records that a share group member wants to acquire.
 
     Unless `is_record_limit` is set (KIP-1206), the member gets whole batches, in ranges of about
@@ -118,7 +118,7 @@ class SharePartition:
         return in_flight.end_offset if self._window_capacity(config) > 0 else None
 
     def acquire(
-        self, demand: Demand, batches: Batches, config: DeliveryConfig, now_ms: int
+        self, demand: AcquireRequest, batches: Batches, config: DeliveryConfig, now_ms: int
     ) -> list[Acquired]:
         """Acquire the lowest available offsets in `batches`, taking released records before new
         ones.
@@ -156,7 +156,7 @@ class SharePartition:
         in_flight = self.in_flight
         return config.partition_max_record_locks - (in_flight.end_offset - in_flight.start_offset)
 
-    def _admit(self, wanted: int, demand: Demand, batches: Batches) -> int:
+    def _admit(self, wanted: int, demand: AcquireRequest, batches: Batches) -> int:
         """Add whole batches with `wanted` new records to the window. Return the last offset to
         acquire.
         """
@@ -333,7 +333,7 @@ def _late_attempt_size(delivery: Delivery, limit: int) -> int:
 
 
 def _last_to_acquire(
-    available: RecordRange, wanted: int, late_size: int, demand: Demand, batches: Batches
+    available: RecordRange, wanted: int, late_size: int, demand: AcquireRequest, batches: Batches
 ) -> int:
     """Return the last offset to acquire from an available range.
 

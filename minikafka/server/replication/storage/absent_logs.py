@@ -20,7 +20,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from minikafka.protocol.types import TopicPartition
-from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED, names_a_directory
+from minikafka.server.metadata.directory_ids import LOST, UNASSIGNED, is_real_directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
@@ -79,7 +79,7 @@ class AbsentLogs:
                 must_exist = True
             elif assigned in online:
                 must_exist = online[assigned].checkpoints.had_records(*key)
-            elif names_a_directory(assigned) or assigned == LOST:
+            elif is_real_directory(assigned) or assigned == LOST:
                 must_exist = True
             else:
                 must_exist = not self.is_complete
@@ -119,7 +119,7 @@ class AbsentLogs:
         if assigned in self._online():
             return True
         return (
-            names_a_directory(assigned)
+            is_real_directory(assigned)
             and self.is_complete
             and self._is_led_elsewhere(partition)
             and self._is_electable(partition)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from minikafka.runtime.entropy import random_uuid
 from minikafka.server.log.errors import LogDirectoryError
-from minikafka.server.metadata.directory_ids import LOST, names_a_directory
+from minikafka.server.metadata.directory_ids import LOST, is_real_directory
 from minikafka.server.replication.storage.absent_logs import AbsentLogs
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ class LogManager:
         named = None if assigned is None else self._online().get(assigned)
         if named is not None:
             return named
-        if (names_a_directory(assigned) or assigned == LOST) and not self.absent.is_complete:
+        if (is_real_directory(assigned) or assigned == LOST) and not self.absent.is_complete:
             return None
         return min(
             self.online_directories,

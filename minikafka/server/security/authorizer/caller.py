@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from minikafka.protocol.acls import CLUSTER_NAME, ResourceType
 from minikafka.protocol.errors import KafkaError
 from minikafka.protocol.principal import ANONYMOUS, KafkaPrincipal
-from minikafka.server.security.authorizer.rights import REPORTED_OPERATIONS, Right
+from minikafka.server.security.authorizer.permissions import REPORTED_OPERATIONS, Permission
 
 if TYPE_CHECKING:
     from minikafka.server.security.authorizer.standard_authorizer import StandardAuthorizer
@@ -32,7 +32,7 @@ class Caller:
         self.acl_generation = None if authorizer is None else authorizer.image.acls.generation
         """A token that changes whenever any ACL changes, or None if there is no authorizer."""
 
-    def may(self, permission: Right, name: str = CLUSTER_NAME) -> bool:
+    def may(self, permission: Permission, name: str = CLUSTER_NAME) -> bool:
         """Return whether the caller has a permission, without logging a denial.
 
         Use this method to filter lists, or when another permission would also be sufficient.
@@ -43,12 +43,12 @@ class Caller:
         allowed = authorizer.operations(self.principal, self.host, permission.resource_type, name)
         return allowed & permission.bit != 0
 
-    def may_on_any(self, permission: Right) -> bool:
+    def may_on_any(self, permission: Permission) -> bool:
         """Return whether the caller has the permission on at least one possible resource name."""
         authorizer = self._authorizer
         return authorizer is None or authorizer.allows_any(self.principal, self.host, permission)
 
-    def denial(self, permission: Right, name: str = CLUSTER_NAME) -> KafkaError | None:
+    def denial(self, permission: Permission, name: str = CLUSTER_NAME) -> KafkaError | None:
         """Return None if the caller has the permission. Otherwise log and return the error."""
         authorizer = self._authorizer
         if authorizer is None or permission.bit & authorizer.operations(
@@ -58,7 +58,7 @@ class Caller:
         authorizer.audit.denied(str(self.principal), self.host, permission, name)
         return KafkaError(permission.denial)
 
-    def require(self, permission: Right, name: str = CLUSTER_NAME) -> None:
+    def require(self, permission: Permission, name: str = CLUSTER_NAME) -> None:
         """Raise the resource type's authorization error if the caller lacks the permission."""
         error = self.denial(permission, name)
         if error is not None:

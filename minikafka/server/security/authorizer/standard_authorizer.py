@@ -28,7 +28,7 @@ if TYPE_CHECKING:
         AccessControlEntryRecord,
     )
     from minikafka.server.metadata.image import MetadataImage
-    from minikafka.server.security.authorizer.rights import Right
+    from minikafka.server.security.authorizer.permissions import Permission
     from minikafka.server.settings.broker import BrokerSettings
 
 _EVERYTHING: Final = (1 << 32) - 1
@@ -49,10 +49,10 @@ _MAX_CACHED_NAME_LENGTH: Final = 255
 class Audit(Protocol):
     """The interface through which the authorizer reports denied requests."""
 
-    def denied(self, principal: str, host: str, permission: Right, name: str) -> None:
+    def denied(self, principal: str, host: str, permission: Permission, name: str) -> None:
         """Report that all or part of a request was denied for lack of a permission on `name`."""
 
-    def too_early(self, principal: str) -> None:
+    def denied_before_acls_loaded(self, principal: str) -> None:
         """Report that a principal other than a super user sent a request before the ACLs were
         loaded.
         """
@@ -112,7 +112,7 @@ class StandardAuthorizer:
                 self._cache[key] = allowed
         return allowed
 
-    def allows_any(self, principal: KafkaPrincipal, host: str, permission: Right) -> bool:
+    def allows_any(self, principal: KafkaPrincipal, host: str, permission: Permission) -> bool:
         """Return whether some ALLOW grants the permission and no DENY fully covers it (KIP-679)."""
         if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True
@@ -144,7 +144,7 @@ class StandardAuthorizer:
         if principal in self._super_users:
             return _EVERYTHING
         if not self._is_loaded():
-            self.audit.too_early(principal)
+            self.audit.denied_before_acls_loaded(principal)
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "The ACLs are not loaded yet.")
         patterns = self.image.acls.applying_to(resource_type, name)
         if not patterns:

@@ -295,7 +295,7 @@ async def test_unauthenticated_public_listener_is_reported(host, client_auth, is
     bound = {"listeners": f"CLIENT://{host}:0,PLAINTEXT://127.0.0.1:0"}
     settings = settings_of(MUTUAL | bound | {"ssl.client.auth": client_auth})
     listeners = Listeners(settings, NodeSecurity(settings))
-    await listeners.take_ports(settings.listeners)
+    await listeners.bind_ports(settings.listeners)
     named, (_, _, port) = listeners.unauthenticated(), listeners.addresses[0]
     listeners.close()
     assert named == [f"CLIENT://{host}:{port}"] * is_named

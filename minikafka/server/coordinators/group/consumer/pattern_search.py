@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from minikafka.server.regex.pattern import Pattern
-from minikafka.server.security.authorizer.rights import Right
+from minikafka.server.security.authorizer.permissions import Permission
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Sequence
@@ -53,6 +53,6 @@ class PatternSearch:
             compiled = Pattern(pattern)
             for name in names:
                 is_match = yield from compiled.match_in_pieces(name)
-                if is_match and self.caller.may(Right.DESCRIBE_TOPIC, name):
+                if is_match and self.caller.may(Permission.DESCRIBE_TOPIC, name):
                     topics.append(name)
                 yield len(name)

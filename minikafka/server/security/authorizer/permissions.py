@@ -19,7 +19,7 @@ _DENIALS: Final = {
 }
 
 
-class Right(Enum):
+class Permission(Enum):
     """An ACL operation on a resource type.
 
     `bit` is the operation's bit in a set of operations, and `denial` is the error code for a caller
@@ -67,29 +67,30 @@ class Right(Enum):
 REPORTED_OPERATIONS: Final = {
     resource_type: sum(
         permission.bit
-        for permission in Right
+        for permission in Permission
         # Kafka honors DELETE on the cluster, but does not report it.
-        if permission.resource_type is resource_type and permission is not Right.DELETE_IN_CLUSTER
+        if permission.resource_type is resource_type
+        and permission is not Permission.DELETE_IN_CLUSTER
     )
     for resource_type in _DENIALS
 }
 """The operation bits that `authorized_operations` can report for each resource type (KIP-430)."""
 
 DESCRIBE_CONFIGS: Final = (
-    Right.DESCRIBE_TOPIC_CONFIGS,
-    Right.DESCRIBE_GROUP_CONFIGS,
-    Right.DESCRIBE_CLUSTER_CONFIGS,
+    Permission.DESCRIBE_TOPIC_CONFIGS,
+    Permission.DESCRIBE_GROUP_CONFIGS,
+    Permission.DESCRIBE_CLUSTER_CONFIGS,
 )
 ALTER_CONFIGS: Final = (
-    Right.ALTER_TOPIC_CONFIGS,
-    Right.ALTER_GROUP_CONFIGS,
-    Right.ALTER_CLUSTER_CONFIGS,
+    Permission.ALTER_TOPIC_CONFIGS,
+    Permission.ALTER_GROUP_CONFIGS,
+    Permission.ALTER_CLUSTER_CONFIGS,
 )
 
 
-def right_on_configs(
-    permissions: tuple[Right, Right, Right], kind: int, name: str
-) -> tuple[Right, str]:
+def permission_for_configs(
+    permissions: tuple[Permission, Permission, Permission], kind: int, name: str
+) -> tuple[Permission, str]:
     """Return the permission and the resource name to check for access to a config resource.
 
     The first argument is `DESCRIBE_CONFIGS` or `ALTER_CONFIGS`. Broker, broker logger and client

@@ -38,7 +38,7 @@ async def describe_with_fenced(
     return await describe()
 
 
-class RollCall:
+class LivenessCheck:
     """Checks which brokers are responding.
 
     The check uses a separate client, because a slow response delays all later responses on a

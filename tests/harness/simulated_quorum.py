@@ -132,7 +132,7 @@ class QuorumProcess:
         node.
         """
         if self._listeners is not None:
-            await self._listeners.take_ports(self._settings.controller_listeners())
+            await self._listeners.bind_ports(self._settings.controller_listeners())
         await self.quorum.start()
         if self._listeners is not None:
             await self._listeners.accept(self._serve)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 
-from harness.quorum_hosts import SimulatedNode, SimulatedQuorum
+from harness.simulated_quorum import SimulatedNode, SimulatedQuorum
 from minikafka.sim.loop import simulation
 
 # These settings take a snapshot every few records and delete the log that the snapshot covers.
