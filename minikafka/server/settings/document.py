@@ -80,8 +80,8 @@ for an underscore and `___` for a hyphen. These variables are treated differentl
 | `CLUSTER_ID` | The cluster id with which empty directories are formatted, if `--cluster-id` is \
 not given. |
 | `KAFKA_SSL_…_FILENAME`, `KAFKA_SSL_…_CREDENTIALS` | The files of the [key store, the trust store \
-and their passwords](security.md#stores). |
-| `KAFKA_OPTS` | Only its `-D` options [for SASL](security.md#sasl) are used. |
+and their passwords](security.md#key-stores-and-trust-stores). |
+| `KAFKA_OPTS` | Only its `-D` options [for SASL](security.md#sasl-authentication) are used. |
 | `KAFKA_HOME`, `KAFKA_CLUSTER_ID`, `KAFKA_*_OPTS` and other variables of Kafka's scripts | They \
 are ignored. |
 

@@ -366,7 +366,7 @@ def test_handler_must_declare_its_permissions():
 
 def test_docs_list_the_permissions_of_every_api():
     text = (Path(__file__).parents[3] / "docs/security.md").read_text()
-    table = text.partition("| right | APIs |\n")[2].partition("\n\n")[0]
+    table = text.partition("| Permission | APIs |\n")[2].partition("\n\n")[0]
     listed = {
         (operation, resource, api)
         for operation, resource, apis in re.findall(r"\| (\w+) on (\w+) \| (.*) \|", table)
