@@ -59,7 +59,8 @@ class Persister:
     """Reads and writes the state of share partitions on their coordinators.
 
     Each method calls `done` exactly once with the partition's result, possibly before it returns.
-    If no coordinator is available for ten seconds, the result has an error from `COORDINATOR_UNAVAILABLE_ERRORS`.
+    If no coordinator is available for ten seconds, the result has an error from
+    `COORDINATOR_UNAVAILABLE_ERRORS`.
     """
 
     def __init__(
