@@ -1,7 +1,7 @@
-"""The benchmark: minikafka and Apache Kafka do the same work, round by round, for one client."""
+"""Benchmarks that run the same workloads on minikafka and Apache Kafka, in alternating rounds."""
 
 import sys
 from pathlib import Path
 
-# The brokers are started by the same harness as in the tests, which is not an installed package.
+# The benchmarks start brokers with the test harness, which is not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))

@@ -1,6 +1,7 @@
-"""`python -m bench`: compare the brokers, print tables with ratios, write JSON.
+"""Compare minikafka with Apache Kafka, print tables with ratios, and save all rounds as JSON.
 
-With --report, as in `make bench`, the experiments follow, and one HTML page has all results.
+With --report, which `make bench` passes, also run the experiments and write all results to one HTML
+page.
 """
 
 import argparse
@@ -40,7 +41,8 @@ from minikafka.experiments.runner import (
 
 RESULTS = Path(__file__).with_name("results")
 PAGE = RESULTS / "report.html"
-# Of one round on two idle cores: of a load, and of a scenario with its share of warming up.
+# These are estimates of one round's duration on two idle cores, for an everyday load and for a
+# scenario. The estimate for a scenario includes its share of the warm-up.
 LOAD_ROUND_S = 4.0
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
@@ -105,10 +107,10 @@ def arguments() -> argparse.Namespace:
 def contestants(
     subject: str, reference: str | None, baseline: Path | None = None
 ) -> dict[str, Software]:
-    """Subject, reference and baseline by their names in the report.
+    """Return the subject, the reference and the baseline, keyed by their names in the report.
 
-    With no reference named, it is Apache Kafka unless there is a baseline. Apache Kafka against
-    itself shows what the noise is.
+    The default reference is Apache Kafka, or none if a baseline is given. Comparing Apache Kafka
+    with itself shows the measurement noise.
     """
     if baseline is not None and not (baseline / "minikafka").is_dir():
         sys.exit(f"{baseline} is no checkout of minikafka")
@@ -125,7 +127,7 @@ def contestants(
 
 
 def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
-    """What `--only` chooses for the first table and for the second."""
+    """Return the everyday loads and the single-broker scenarios that `--only` selects."""
     loads, scenarios = everyday.all_loads(), all_scenarios()
     if not only:
         return loads, [scenario for scenario in scenarios if not scenario.extra]
@@ -146,7 +148,7 @@ def announce(
     scenario_count: int,
     experiments: Sequence[Experiment],
 ) -> None:
-    """Say what will happen and how long it takes, before anything is started."""
+    """Print which benchmarks will run and how long they are expected to take."""
     seconds = 0.0
     for software in competing.values():
         seconds += scenario_count * options.rounds * ROUND_S[software]
@@ -173,11 +175,14 @@ def compare(
     loads: Sequence[Load],
     scenarios: Sequence[Scenario],
 ) -> Results:
-    """Run all rounds. Raises LoadFailed if a load's client fails or its records do not add up."""
+    """Run all rounds and return the results.
+
+    Raises `LoadFailed` if the client of a load fails, or if records are lost or duplicated.
+    """
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
         terms = (competing, options.rounds, Path(scratch), options.baseline)
-        # Without `machine_awake`: a broker under such a load sleeps between requests wherever it
-        # runs, and being woken is a part of what it costs.
+        # The everyday loads run without `machine_awake`. In production a broker also sleeps between
+        # requests under such a load, so waking it is part of the cost.
         with_tls = [load for load in loads if load.name.startswith(everyday.TLS)]
         of_loads, of_tls = ClusterComparison(*terms), TlsComparison(*terms)
         of_loads.run([load for load in loads if load not in with_tls])
@@ -197,7 +202,8 @@ def main() -> int:
         return 0
     for each in chosen:
         each.warm_up_at_most_s *= options.warm_up
-    # A thousand idle connections here and in the broker, which inherits the limit.
+    # The `idle-connections` scenario needs a thousand descriptors in this process and in the
+    # broker, which inherits the limit.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 65_536), hard))
     competing = contestants(options.subject, options.reference, options.baseline)

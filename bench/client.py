@@ -1,7 +1,7 @@
-"""The raw client: blocking sockets, frames prepared beforehand, answers checked at fixed places.
+"""A minimal client that sends pre-encoded requests over blocking sockets.
 
-It does as little as a client can, so that the broker is what is measured. Its own CPU time is
-reported beside the broker's.
+The client does not decode responses. It only checks fields at fixed byte offsets, so that the
+broker dominates the measurement. The client's CPU time is reported next to the broker's.
 """
 
 import select
@@ -23,11 +23,11 @@ _NO_ERROR = b"\0\0"
 
 
 class BrokerAnswer(Exception):
-    """A response with an error code: failed requests must not be measured."""
+    """A request failed or got an unexpected response, so the round must not be measured."""
 
 
 def connect(host: str, port: int, *, receive_buffer_bytes: int | None = None) -> socket.socket:
-    """A plainly blocking connection: a large `sendmsg` returns when all of it is handed over."""
+    """Open a blocking connection, on which `sendmsg` returns only after sending all its data."""
     connection = socket.socket()
     if receive_buffer_bytes is not None:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
@@ -57,7 +57,7 @@ def _receive(connection: socket.socket, into: memoryview) -> None:
 def produce_pipelined(
     connection: socket.socket, produce: Produce, count: int, in_flight: int
 ) -> None:
-    """Send the request `count` times with at most `in_flight` of them unanswered."""
+    """Send the Produce request `count` times, with at most `in_flight` requests outstanding."""
     frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
     buffer = bytearray(size * in_flight)
     view = memoryview(buffer)
@@ -91,7 +91,7 @@ def _check_produced(buffer: bytearray, start: int, size: int, error_at: int) -> 
 
 
 def produce_one_at_a_time(connection: socket.socket, produce: Produce, count: int) -> list[float]:
-    """Send, wait for the acknowledgement, send the next; returns each wait in milliseconds."""
+    """Send `count` Produce requests one at a time, and return their latencies in milliseconds."""
     frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
     answer = bytearray(size)
     view = memoryview(answer)
@@ -107,7 +107,7 @@ def produce_one_at_a_time(connection: socket.socket, produce: Produce, count: in
 
 
 def produce_from_many(connections: list[socket.socket], produce: Produce, count: int) -> None:
-    """`count` requests in all over many connections, one unanswered request on each."""
+    """Send `count` Produce requests in total, with one request in flight on each connection."""
     frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
     answer = bytearray(size)
     view = memoryview(answer)
@@ -146,12 +146,13 @@ def fetch_log(
     total_bytes: int,
     in_flight: int,
 ) -> Fetched:
-    """Read the log from its start, over and over, until `total_bytes` of whole batches came.
+    """Read the log repeatedly from its start until `total_bytes` of whole batches have arrived.
 
-    The log holds nothing but copies of `produce`'s batch, so what a full answer holds is known and
-    further fetches may be under way before it has come.
+    The log contains only copies of the batch in `produce`. The client therefore knows which offsets
+    a response will cover, and can send the next fetches before that response arrives.
     """
-    buffer = bytearray(fetch.max_bytes + (2 << 20))  # The first batch always comes whole.
+    # The broker returns the first batch whole, even if it exceeds `max_bytes`.
+    buffer = bytearray(fetch.max_bytes + (2 << 20))
     view = memoryview(buffer)
     batches = max(1, fetch.max_bytes // produce.batch_bytes)
     step = batches * produce.record_count

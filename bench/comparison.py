@@ -1,4 +1,4 @@
-"""Runs the same rounds on several brokers in turn, so that all meet the same machine."""
+"""Runs scenarios on several brokers in alternating rounds, so that all get the same conditions."""
 
 import sys
 import time
@@ -15,44 +15,50 @@ from bench import accounting
 from bench.scenario import Brokers, Figures, Work
 from minikafka.experiments.lab import machine_memory
 
-# Scenario name to contestant name to the figures of each round.
+# Maps a scenario name and then a contestant name to the figures of each round.
 Results = dict[str, dict[str, list[Figures]]]
 
 BASELINE = "baseline"
-"""The contestant that is another checkout of minikafka."""
+"""The name of the contestant that runs another checkout of minikafka."""
 FLOOR = "floor"
-"""Beside the contestants in `Results`, for the scenarios that have one."""
+"""The key in `Results` for rounds against the minimal server in `bench.floor`."""
 WARM_COMPILING_SHARE = 0.05
-"""A JVM is warm when its compiler takes no more than this of its CPU, in two rounds in a row."""
+"""A JVM is warm once its JIT compiler uses at most this share of its CPU in two successive rounds.
+"""
 FIRST_WARM_UP_FACTOR = 3
-"""The first scenario on a JVM may warm up so many times longer: nothing is compiled yet."""
+"""The factor by which a JVM's first scenario may warm up longer, since nothing is compiled yet."""
 SETTINGS = {
     "num.partitions": "1",
     "auto.create.topics.enable": "false",
-    # Topics of past rounds leave the page cache before they are written back to the disk, and
+    # Remove the topics of earlier rounds from the page cache before they are written to disk, and
     # before the next round is measured (see `ProduceBatches`).
     "log.segment.delete.delay.ms": "200",
-    # Apache Kafka would remove no deleted topic in its first 30 s.
+    # By default, Apache Kafka does not remove the files of deleted topics in its first 30 s.
     "log.initial.task.delay.ms": "1000",
 }
 
 
 def turns(contestants: Iterable[str], number: int) -> list[str]:
-    """The order in a round: it alternates, and the subject is next to those it is compared with."""
+    """Return the order in which the contestants run in round `number`.
+
+    The order is reversed in every other round. The subject always runs directly before or after the
+    contestants that it is compared with.
+    """
     subject, *others = contestants
     order = [FLOOR, *others[1:], subject, *others[:1]]
     return order[::-1] if number % 2 else order
 
 
 def is_warm(compiling_shares: Sequence[float]) -> bool:
-    """Whether a JVM has done compiling, by the compiler's share of its CPU in each round so far."""
+    """Return whether a JVM has warmed up, given its JIT compiler's CPU share in each round."""
     return len(compiling_shares) >= 2 and max(compiling_shares[-2:]) <= WARM_COMPILING_SHARE
 
 
 class Comparison(ABC, Generic[Brokers]):
-    """Runs scenarios for the contestants, whose names are what the report shows.
+    """Runs scenarios on each contestant and collects the results.
 
-    It owns the results and, while it runs, the brokers; subclasses say how those are started.
+    A contestant is a named broker or cluster, and becomes one column of the report. Subclasses
+    define how its brokers are started.
     """
 
     def __init__(
@@ -73,18 +79,18 @@ class Comparison(ABC, Generic[Brokers]):
     def _running(
         self, name: str, directory: Path, scenarios: Sequence[Work[Brokers]]
     ) -> AbstractContextManager[Brokers]:
-        """The contestant's brokers as these scenarios need them; they are killed at the end."""
+        """Provide the contestant's brokers, configured for the scenarios, and kill them on exit."""
 
     @abstractmethod
     def _pids(self, brokers: Brokers) -> list[int]:
-        """The processes of running brokers."""
+        """Return the process ids of the running brokers."""
 
     def _packages(self, name: str) -> Path:
-        """The checkout whose minikafka the contestant runs."""
+        """Return the checkout from which the contestant imports minikafka."""
         return self._baseline if self._baseline and name == BASELINE else PROJECT
 
     def _on_fresh_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
-        """Every round has brokers on empty storage, which run all scenarios."""
+        """Run the scenarios on new brokers with empty storage in every round."""
         for number in range(self.rounds):
             for name in turns(self.contestants, number):
                 if name == FLOOR:
@@ -97,7 +103,7 @@ class Comparison(ABC, Generic[Brokers]):
                         self._round(scenario, name, brokers)
 
     def _on_lasting_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
-        """All contestants keep running; the others are idle while one is measured."""
+        """Run the scenarios on brokers that stay up. One is measured while the others are idle."""
         with ExitStack() as stack:
             running = {
                 name: stack.enter_context(
@@ -121,7 +127,7 @@ class Comparison(ABC, Generic[Brokers]):
     def _warm_up(
         self, scenario: Work[Brokers], name: str, brokers: Brokers, *, is_first: bool
     ) -> None:
-        """Rounds that are not reported; a JVM gets them until it has compiled what they run."""
+        """Run unreported rounds. A JVM gets more until it is warm or a time limit passes."""
         if not scenario.warm_up_rounds:
             return
         factor = FIRST_WARM_UP_FACTOR if is_first else 1
@@ -134,7 +140,7 @@ class Comparison(ABC, Generic[Brokers]):
             self._say(scenario, name, f"warmed up; its compiler's share of the CPU: {compiling}")
 
     def _unreported_round(self, scenario: Work[Brokers], brokers: Brokers) -> float:
-        """Returns the share of the brokers' CPU that went into compiling."""
+        """Run a warm-up round, and return the share of broker CPU spent on JIT compilation."""
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         with accounting.spending(self._pids(brokers)) as spent:
             scenario.run(brokers)
@@ -142,7 +148,7 @@ class Comparison(ABC, Generic[Brokers]):
 
     def _floor_round(self, scenario: Work[Brokers]) -> None:
         if type(scenario).run_floor is Work.run_floor:
-            return  # Touching memory for nothing would take a second.
+            return  # The scenario has no floor, and touching memory would waste a second.
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         if (figures := scenario.run_floor(self.directory)) is not None:
             self.results[scenario.name][FLOOR].append(figures)
@@ -160,15 +166,18 @@ class Comparison(ABC, Generic[Brokers]):
 
 
 def settings_for(scenarios: Iterable[Work[Brokers]], usual: Mapping[str, str]) -> dict[str, str]:
-    """The usual settings and what any of the scenarios needs."""
+    """Return the `usual` broker settings merged with the settings that the scenarios need."""
     return dict(usual) | dict(item for each in scenarios for item in each.settings)
 
 
 class BrokerComparison(Comparison[RunningBroker]):
-    """Each contestant is one broker."""
+    """A comparison in which each contestant is a single broker."""
 
     def run(self, scenarios: Sequence[Work[RunningBroker]]) -> None:
-        """Add their rounds to `results`. The fresh ones share the broker of a round."""
+        """Run the scenarios and add their rounds to `results`.
+
+        All `fresh` scenarios share one newly started broker per round.
+        """
         if fresh := [scenario for scenario in scenarios if scenario.fresh]:
             self._on_fresh_brokers(fresh)
         if lasting := [scenario for scenario in scenarios if not scenario.fresh]:

@@ -1,8 +1,9 @@
-"""The machine's floor: a server that moves a scenario's bytes and does nothing else.
+"""The floor: a minimal server that shows the lowest possible cost of a scenario on this machine.
 
-For a Produce it receives the frame, computes its CRC-32C, appends it to a file and answers. For a
-Fetch it sends a piece of a file with sendfile. It is a Python loop around those system calls, with
-no event loop, parsing, index or state, and the brokers' client drives it.
+For a Produce request, the server receives the frame, computes its CRC-32C, appends it to a file and
+responds. For a Fetch request, it sends part of a file with sendfile. The server is a Python loop
+around those system calls, with no event loop, parsing, index or state. It is measured with the same
+client as the brokers.
 """
 
 import os
@@ -23,14 +24,14 @@ from bench.client import connect
 from bench.frames import FETCH_RECORDS_AT, Fetch, Produce
 
 Serve = Callable[[socket.socket, memoryview], None]
-"""Answers the whole frames that have come on a connection."""
+"""A function that responds to the complete request frames received on a connection."""
 _FRAMES_PER_READ = 8
 _NO_TAGS = bytes(3)
-"""What follows the records in a Fetch response."""
+"""The empty tagged fields that follow the records in a Fetch response."""
 
 
 class Floor(NamedTuple):
-    """A running server."""
+    """The address and process id of a running floor server."""
 
     host: str
     port: int
@@ -39,7 +40,10 @@ class Floor(NamedTuple):
 
 @contextmanager
 def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterator[Floor]:
-    """Takes this request, again and again; it is answered when `followers` have taken it, too."""
+    """Run a server that stores copies of one Produce request.
+
+    The server responds to a request after all `followers` have stored it too.
+    """
     size = len(produce.frame)
     answer = _empty_frame(produce.answer_bytes)
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log, ExitStack() as stack:
@@ -63,7 +67,7 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
 
 @contextmanager
 def for_replication(produce: Produce, directory: Path) -> Iterator[list[Floor]]:
-    """A leader and two followers."""
+    """Run a leader and two followers that replicate copies of one Produce request."""
     with (
         for_produce(produce, directory) as first,
         for_produce(produce, directory) as second,
@@ -74,12 +78,13 @@ def for_replication(produce: Produce, directory: Path) -> Iterator[list[Floor]]:
 
 @contextmanager
 def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Iterator[Floor]:
-    """Answers this request with the next `size` bytes of a file."""
+    """Run a server that responds to each Fetch request with the next `size` bytes of a file."""
     head = bytes(FETCH_RECORDS_AT) + uvarint(size + 1)
     head = (len(head) + size + len(_NO_TAGS)).to_bytes(4) + head
     positions = cycle(range(0, log_bytes - size, size))
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log:
-        for _ in range(0, log_bytes, 1 << 14):  # in pieces, as a broker's page cache is filled
+        # Write in small pieces, so that the page cache is filled as a broker would fill it.
+        for _ in range(0, log_bytes, 1 << 14):
             log.write(bytes(1 << 14))
 
         def serve(connection: socket.socket, frames: memoryview) -> None:
@@ -95,7 +100,7 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
 
 @contextmanager
 def for_request(request_bytes: int, answer_bytes: int) -> Iterator[Floor]:
-    """Answers each request of this size with so many bytes from memory."""
+    """Run a server that responds to each request of `request_bytes` with `answer_bytes` of data."""
     answer = _empty_frame(answer_bytes)
 
     def serve(connection: socket.socket, frames: memoryview) -> None:

@@ -1,7 +1,7 @@
-"""Requests encoded once, before any clock runs, and where to look in their answers.
+"""Encodes requests ahead of a measurement, and defines the byte offsets of their response fields.
 
-Produce v10 and Fetch v16 are the versions librdkafka speaks. A frame is sent again and again as it
-is: without a producer id the broker takes the same batch as often as it comes.
+The requests use Produce v10 and Fetch v16, as librdkafka does. The client sends the same frame
+repeatedly. The batch has no producer id, so the broker appends it every time.
 """
 
 import struct
@@ -12,7 +12,7 @@ from crc32c import crc32c
 from harness.wire import FETCH, PRODUCE, compact_string, request, uvarint
 
 _BATCH_HEAD = struct.Struct(">qiib")  # base offset, length, partition leader epoch, magic
-_BATCH_BODY = struct.Struct(">hiqqqhii")  # attributes … record count
+_BATCH_BODY = struct.Struct(">hiqqqhii")  # from attributes to record count
 
 
 def _varint(value: int) -> bytes:
@@ -20,7 +20,7 @@ def _varint(value: int) -> bytes:
 
 
 def record_batch(values: list[bytes], timestamp_ms: int) -> bytes:
-    """An uncompressed batch of keyless records without headers, as a plain producer sends it."""
+    """Build an uncompressed batch of records that have no keys or headers."""
     records = bytearray()
     for offset_delta, value in enumerate(values):
         body = b"\0\0" + _varint(offset_delta) + _varint(-1) + _varint(len(value)) + value + b"\0"
@@ -35,7 +35,7 @@ def record_batch(values: list[bytes], timestamp_ms: int) -> bytes:
 
 
 class Produce(NamedTuple):
-    """One Produce request for one batch and the shape of its answer."""
+    """An encoded Produce request with one batch, and the layout of its response."""
 
     frame: bytes
     value_bytes: int
@@ -59,24 +59,25 @@ def produce(
         + partition
         + b"\0\0"
     )
-    # size 4, correlation id 4, tags 1, topic count 1, name, partition count 1, index 4 | error 2
+    # Bytes before the error code: size 4, correlation id 4, tags 1, topic count 1, topic name,
+    # partition count 1, partition index 4.
     error_at = 4 + 4 + 1 + 1 + len(compact_string(topic)) + 1 + 4
-    # | base offset, append time, log start 8 each, record errors, message, tags 1 each;
-    # topic tags 1, throttle time 4, tags 1
+    # Bytes after the error code: base offset, append time and log start offset 8 each; record
+    # errors, error message and tags 1 each; topic tags 1, throttle time 4, tags 1.
     answer_bytes = error_at + 2 + 24 + 3 + 1 + 4 + 1
     frame = request(PRODUCE, 10, body, flexible=True)
     return Produce(frame, record_bytes * records, records, len(batch), answer_bytes, error_at)
 
 
 def records_filling(batch_bytes: int, record_bytes: int) -> int:
-    """How many records make the largest batch of at most `batch_bytes`."""
+    """Return how many records of `record_bytes` fit into a batch of at most `batch_bytes`."""
     one = len(record_batch([b"x" * record_bytes], 0)) - 61
     two_digit_delta_bytes = 1
     return (batch_bytes - 61) // (one + two_digit_delta_bytes)
 
 
 class Fetch(NamedTuple):
-    """One Fetch request whose offset is patched in place before each sending."""
+    """An encoded Fetch request whose offset is patched in place before each send."""
 
     frame: bytearray
     offset_at: int
@@ -87,16 +88,19 @@ class Fetch(NamedTuple):
         return self.frame
 
 
-# Of an answer without its size prefix: correlation id 4, tags 1, throttle time 4 | error 2 …
+# These offsets exclude the size prefix. Before the top-level error code come the correlation id (4
+# bytes), tags (1) and throttle time (4).
 FETCH_ERROR_AT = 4 + 1 + 4
-# … session 4, topic count 1, topic id 16, partition count 1, index 4 | error 2 …
+# Next come the error code (2), session id (4), topic count (1), topic id (16), partition count (1)
+# and partition index (4).
 FETCH_PARTITION_ERROR_AT = FETCH_ERROR_AT + 2 + 4 + 1 + 16 + 1 + 4
-# … three offsets, aborted transactions 1, preferred replica 4 | size of records, records
+# Next come the partition's error code (2), three offsets (24), aborted transactions (1) and
+# preferred replica (4). The size of the records follows.
 FETCH_RECORDS_AT = FETCH_PARTITION_ERROR_AT + 2 + 24 + 1 + 4
 
 
 def fetch(topic_id: uuid.UUID, max_bytes: int) -> Fetch:
-    """Fetch from partition 0 up to `max_bytes`, at once, without a session."""
+    """Encode a sessionless Fetch request for up to `max_bytes` from partition 0."""
     head = (
         struct.pack(">iiibii", 500, 1, max_bytes, 0, 0, -1)
         + b"\x02"

@@ -1,10 +1,9 @@
-"""How long one request, or the broker's periodic work, keeps everybody else waiting.
+"""Measure how long large requests and periodic tasks block the broker's event loop.
 
-    python -m bench.long_turns [--groups 100000] [--partitions 10000] [--segments 10000]
-
-The figure is the longest turn of the broker's loop in CPU time, so a busy machine changes little.
-It ends with 1 if one is above 100 ms, other than a change of all partitions at once, which is one
-step (ADR 41). All groups are in one partition of `__consumer_offsets`.
+Each figure is the longest event loop iteration in CPU time, so other load on the machine has little
+effect. The exit status is 1 if an iteration takes more than 100 ms. Changes to all partitions at
+once are exempt, because the broker applies them in a single step (ADR 41). All groups are stored in
+one partition of `__consumer_offsets`.
 """
 
 import argparse
@@ -55,7 +54,11 @@ _CLUSTER_ID = "bG9uZy10dXJucy1iZW5jaA"
 
 
 def serve(directory: str, given: dict[str, str]) -> int:
-    """A broker that prints its port, and then for each line on stdin its longest turn in ms."""
+    """Run a broker that reports the duration of its longest event loop iteration.
+
+    The broker first prints its port. For each line on stdin, it then prints the longest iteration
+    since the previous line, in milliseconds.
+    """
     longest_s = 0.0
 
     def measure(last_s: float) -> None:
@@ -66,7 +69,7 @@ def serve(directory: str, given: dict[str, str]) -> int:
 
     def tell() -> None:
         nonlocal longest_s
-        if not os.read(0, 1):  # the benchmark has been killed
+        if not os.read(0, 1):  # End of file means that the benchmark process was killed.
             asyncio.get_running_loop().remove_reader(0)
             return
         print(longest_s * 1000, flush=True)
@@ -94,7 +97,7 @@ def serve(directory: str, given: dict[str, str]) -> int:
 
 
 class Measured:
-    """A broker's process, a client of it, and the figures so far."""
+    """A broker process, a client connected to it, and the longest iteration measured so far."""
 
     def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
         self.process = process
@@ -104,12 +107,12 @@ class Measured:
     def _longest_turn_ms(self) -> float:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
-        self.peer.broker_ids()  # the turn before has ended
+        self.peer.broker_ids()  # A round trip ensures that the previous iteration has finished.
         print(file=self.process.stdin, flush=True)
         return float(self.process.stdout.readline())
 
     def during(self, title: str, action: Callable[[], object]) -> None:
-        """Print the longest turn while this happens."""
+        """Call `action` and print the broker's longest event loop iteration during that call."""
         self._longest_turn_ms()
         action()
         longest_ms = self._longest_turn_ms()
@@ -117,14 +120,17 @@ class Measured:
         print(f"{longest_ms:7.1f} ms  {title}", flush=True)
 
     def request(self, title: str, request: Message, version: int) -> None:
-        """The same for one request, whose answer is received and not decoded."""
+        """Send a request and print the longest iteration. The response is not decoded."""
         frame = framed(request, version)
         self.during(title, lambda: self.peer.ask(frame))
 
 
 @contextmanager
 def running(directory: str, *settings: str) -> Iterator[Measured]:
-    """A broker on this directory, stopped in order at the end; `settings` are KEY=VALUE."""
+    """Run a broker on `directory`, and shut it down gracefully when the block exits.
+
+    Each of `settings` has the form KEY=VALUE.
+    """
     command = [sys.executable, "-m", "bench.long_turns", "--serve", directory, *settings]
     with subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -176,7 +182,7 @@ def _deletion(name: str) -> Message:
 
 
 def many_groups(directory: str, count: int) -> float:
-    """As many groups with one offset each, and as many transactional ids."""
+    """Measure requests on `count` groups with one offset each, and `count` transactional ids."""
     ids = [f"console-consumer-{number}" for number in range(count)]
     offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=0)]
     topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=offsets)]
@@ -215,7 +221,7 @@ def many_groups(directory: str, count: int) -> float:
 
 
 def many_partitions(directory: str, count: int) -> float:
-    """As many topics of one partition."""
+    """Measure requests on `count` topics that have one partition each."""
     names = [f"topic-{number}" for number in range(count)]
     with running(directory) as broker:
         for at in range(0, count, 500):
@@ -240,7 +246,11 @@ def many_partitions(directory: str, count: int) -> float:
 
 
 def changes_of_all(directory: str, count: int) -> float:
-    """One topic with as many partitions on two brokers, of which the measured is the controller."""
+    """Measure changes to all `count` partitions of a topic that is replicated on two brokers.
+
+    The measured broker is also the controller. These changes have no goal, so the result is always
+    0.
+    """
     port = free_port()
     voters = f"controller.quorum.voters=1@127.0.0.1:{port}", "controller.listener.names=CONTROLLER"
     listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"
@@ -271,7 +281,7 @@ def changes_of_all(directory: str, count: int) -> float:
 
 
 def many_segments(directory: str, count: int) -> float:
-    """One partition with as many segments, of which a broker that has just started knows little."""
+    """Measure requests on a partition with `count` segments, directly after a broker restart."""
     first_ms = NOW_MS - 10**9
     with running(directory) as broker:
         _create(broker.peer, ["t"], 1, ("segment.ms", "1"))
@@ -300,7 +310,7 @@ def many_segments(directory: str, count: int) -> float:
 
 
 def main() -> int:
-    """Run the parts whose size is not 0."""
+    """Run each part whose size is not 0, and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--groups", type=int, default=100_000)
     parser.add_argument("--partitions", type=int, default=10_000)

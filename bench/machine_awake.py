@@ -1,10 +1,10 @@
-"""Keeps the processors of a virtual machine from going to sleep.
+"""Keeps the processors of a virtual machine from sleeping during a benchmark.
 
-A processor with nothing to do is handed back to the hypervisor, and waking it is a trip to the
-host: about 30 µs of CPU, charged to whoever sends or waits, many times what the message costs. A
-client and a broker that wait for each other would measure little else, the quicker the more.
-Something of the lowest priority (SCHED_IDLE) on each processor keeps it awake and gives way to
-everything at once. Where processors are real this changes next to nothing.
+An idle virtual processor is returned to the hypervisor. Waking it costs about 30 µs of CPU, many
+times the cost of a message, and that time is charged to the sending or waiting process. It would
+dominate any benchmark in which a client and a broker wait for each other, especially with a fast
+broker. A busy loop at the lowest priority (SCHED_IDLE) keeps each processor awake, and yields
+immediately to any other process. On physical hardware it has almost no effect.
 """
 
 import os
@@ -26,7 +26,7 @@ while os.getppid() == parent:
 
 @contextmanager
 def machine_awake() -> Iterator[None]:
-    """Keep all processors awake during the body; on Linux only."""
+    """Keep all processors awake during the block. This has an effect on Linux only."""
     spinning = []
     if hasattr(os, "SCHED_IDLE"):
         command = [sys.executable, "-S", "-c", _SPIN]

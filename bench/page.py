@@ -1,4 +1,4 @@
-"""The comparison as a page of the HTML report."""
+"""Builds the page of the HTML report that compares the brokers."""
 
 import time
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ from minikafka.experiments.table import Row, Table
 
 
 class Section(NamedTuple):
-    """One table of the report, with what is said above it."""
+    """One table of the report, with its title and introduction."""
 
     title: str
     introduction: str
@@ -29,9 +29,9 @@ def comparison_page(
     other_load_cores: float | None,
     notices: Sequence[str],
 ) -> Page:
-    """The tables that the terminal shows, each with pictures of the brokers' CPU time.
+    """Build a page with the same tables as the terminal output, and charts of broker CPU time.
 
-    `notices` has sentences about what could not be measured here, or not well.
+    `notices` are warnings about measurements that were skipped or are unreliable.
     """
     scenarios = [scenario for section in sections for scenario in section.scenarios]
     rounds = len(results[scenarios[0].name][names[0]])

@@ -1,4 +1,4 @@
-"""The table people read and the JSON programs read: medians of rounds, ratios, kept promises."""
+"""Reports benchmark results as a table and as JSON, with medians, ratios and goals."""
 
 import json
 import operator
@@ -22,9 +22,10 @@ def median(rounds: list[dict[str, float]], key: str) -> float:
 
 
 def ratio(rounds: list[dict[str, float]], others: list[dict[str, float]], key: str) -> float | None:
-    """The median of the ratios of each round; None if the others have no such figure above 0.
+    """Return the median of the per-round ratios, or None if `others` has no positive value.
 
-    A machine's speed changes between rounds, so two medians may be of different speeds.
+    Dividing two medians would be less accurate, because the speed of a machine changes between
+    rounds.
     """
     pairs = zip(rounds, others, strict=False)
     ratios = [own[key] / other[key] for own, other in pairs if other.get(key, 0) > 0]
@@ -40,7 +41,7 @@ def _show(value: float | None) -> str:
 
 
 def _promise(figure: Figure, own: float, to_other: float | None) -> str:
-    """What was promised and whether this run kept it."""
+    """Format the figure's goal and whether this run met it."""
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
     for sign, holds, bound in (
@@ -73,7 +74,7 @@ def _cells(
     cells[FLOOR] = _show(median(floors, figure.key) if floors and figure.key in floors[0] else None)
     own = sorted(figures[figure.key] for figures in rounds[names[0]])
     cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
-    # Promises are about Apache Kafka, not about another checkout.
+    # Goals are relative to Apache Kafka, so they do not apply to a comparison with a baseline.
     cells["promise"] = (
         "" if BASELINE in names[:2] else _promise(figure, medians[names[0]], ratios[0])
     )
@@ -83,9 +84,10 @@ def _cells(
 def rows(
     scenarios: Sequence[Reported], results: Results, names: Sequence[str]
 ) -> list[dict[str, str]]:
-    """One row per figure, as heading to cell; without a floor if no scenario has one.
+    """Return one row per figure, as a mapping from column heading to cell text.
 
-    "ratio" is of the first contestant to the second; a third has a column of ratios of its own.
+    The "ratio" column divides the first contestant by the second. A third contestant gets a
+    separate ratio column. The floor column is omitted if no scenario has a floor.
     """
     found = [
         {"scenario": "" if index else scenario.name} | _cells(figure, results[scenario.name], names)
@@ -99,7 +101,7 @@ def rows(
 
 
 def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> str:
-    """The rows of at least one scenario, as Markdown that is also readable in a terminal."""
+    """Format the results as an aligned Markdown table. `scenarios` must not be empty."""
     found = rows(scenarios, results, names)
     lines = [list(found[0]), *(list(row.values()) for row in found)]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
@@ -128,7 +130,7 @@ def write_json(
     directory: Path,
     prefix: str = "",
 ) -> Path:
-    """All rounds with their medians, and the machine they were run on."""
+    """Write all rounds, their medians and a description of the machine to a new JSON file."""
     cpu_model = next(
         (
             line.partition(":")[2].strip()

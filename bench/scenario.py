@@ -1,4 +1,4 @@
-"""What a scenario is, and what its rounds measure."""
+"""The base classes of benchmark scenarios, and the figures that they report."""
 
 import time
 from abc import ABC, abstractmethod
@@ -20,10 +20,10 @@ Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
 
 @dataclass(frozen=True)
 class Figure:
-    """One row of the report: a measured value, and the promise made about it, if any.
+    """A measured quantity, which becomes one row of the report, and its optional goal.
 
-    `ratio_at_most`, `ratio_below` and `ratio_at_least` bound subject over reference, `at_most` the
-    subject's own median.
+    `ratio_at_most`, `ratio_below` and `ratio_at_least` are bounds on the subject's result divided
+    by the reference's result. `at_most` is a bound on the subject's median.
     """
 
     key: str
@@ -37,49 +37,55 @@ class Figure:
 
 
 class Reported(Protocol):
-    """What the report has to know of a scenario."""
+    """The attributes of a scenario that the report needs."""
 
     name: str
     figures: tuple[Figure, ...]
 
 
 class Work(ABC, Generic[Brokers]):
-    """What a broker or a cluster is given once per round; it may keep what it made on each."""
+    """A workload that runs once per round on a broker or a cluster.
+
+    A subclass may keep state, such as topics, for each contestant between rounds.
+    """
 
     name: str
     figures: tuple[Figure, ...]
-    # What a round will have the brokers write, for `machine_memory.touch`.
+    # The number of bytes that the brokers write in a round, for `machine_memory.touch`.
     new_memory_bytes: int = 0
-    # Broker settings that it needs, as (key, value).
+    # The broker settings that the scenario needs, as (key, value) pairs.
     settings: tuple[tuple[str, str], ...] = ()
-    # Extra work runs only when it is asked for by name.
+    # An extra scenario runs only when `--only` selects it.
     extra: bool = False
-    # Fresh work gets new processes on empty storage for every round, and no warming up.
+    # A fresh scenario gets new processes on empty storage in every round, and no warm-up.
     fresh: ClassVar[bool] = False
-    # Rounds before the first that counts. A JVM then gets more for as long as it compiles, but
-    # only until `warm_up_at_most_s` have passed.
+    # The number of unreported rounds. A JVM gets more while it is still compiling, until
+    # `warm_up_at_most_s` have passed.
     warm_up_rounds: ClassVar[int] = 0
     warm_up_at_most_s: float = 15
 
     def prepare(self, brokers: Brokers, /) -> None:
-        """Before the first round on these brokers: topics, data."""
+        """Create the topics and data that the scenario needs before its first round."""
 
     @abstractmethod
     def run(self, brokers: Brokers, /) -> Figures:
-        """One round; the values of `figures` by their keys."""
+        """Run one round, and return the value of each of `figures` by its key."""
 
     def run_floor(self, directory: Path) -> Figures | None:
-        """One round against the machine's floor (see `floor`); it may lack some figures."""
+        """Run one round against the minimal server in `bench.floor`.
+
+        The result may omit some figures. It is None if the scenario has no floor.
+        """
         return None
 
     def finish(self, brokers: Brokers, /) -> None:
-        """After the last round on these brokers: leave no load behind for the next scenario."""
+        """Clean up after the last round, so that the next scenario finds idle brokers."""
 
 
 class Scenario(Work[RunningBroker]):
-    """Work for one broker."""
+    """A workload for a single broker."""
 
-    # The first may have waited until files of the former scenario were deleted.
+    # The first round may be slow while the files of the previous scenario are being deleted.
     warm_up_rounds: ClassVar[int] = 3
 
 

@@ -1,4 +1,4 @@
-"""The command line of a suite for one broker: a table with ratios, and JSON with every round."""
+"""The command line of the single-broker benchmark suites, such as `bench.storage`."""
 
 import argparse
 import resource
@@ -12,7 +12,7 @@ from bench.scenario import Scenario
 
 
 def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -> int:
-    """Run the scenarios that the command line chooses; returns the exit status."""
+    """Run the scenarios selected on the command line, and return the exit status."""
     parser = argparse.ArgumentParser(prog=f"python -m {module}", description=description)
     parser.add_argument("--rounds", type=int, default=1, help="alternations per scenario")
     parser.add_argument("--only", action="append", choices=[each.name for each in scenarios])
@@ -21,7 +21,7 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
     parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
     options = parser.parse_args()
     chosen = [each for each in scenarios if not options.only or each.name in options.only]
-    # Apache Kafka keeps a file of each partition open.
+    # Apache Kafka keeps a file open for each partition.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     competing = contestants("minikafka", options.reference)
@@ -29,7 +29,8 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
         contest = BrokerComparison(competing, options.rounds, Path(scratch))
         contest.run([each for each in chosen if not each.fresh])
         for scenario in (each for each in chosen if each.fresh):
-            contest.run([scenario])  # Each on storage of its own.
+            # Run each fresh scenario separately, so that it gets empty storage.
+            contest.run([scenario])
     names = list(competing)
     print(report.table(chosen, contest.results, names))
     print(f"\nEvery round is in {report.write_json(chosen, contest.results, names, RESULTS)}")

@@ -1,1 +1,1 @@
-"""What an authorizer costs: everyday loads on minikafka with 1,000 ACLs, and without any."""
+"""Measures the cost of the authorizer by running everyday loads with and without 1,000 ACLs."""

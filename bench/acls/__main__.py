@@ -1,4 +1,4 @@
-"""Everyday loads on minikafka with an authorizer and 1,000 ACLs, beside the same without one."""
+"""Compare everyday loads on minikafka with an authorizer and 1,000 ACLs, and without them."""
 
 import sys
 
@@ -9,5 +9,5 @@ from bench.everyday.feature_cost import run_feature_cost
 
 if __name__ == "__main__":
     loads = secured_loads(LOAD_TEAM, 1.05)
-    # More rounds than elsewhere: the goal is near the noise.
+    # The goal is close to the measurement noise, so this suite runs more rounds than the others.
     sys.exit(run_feature_cost("acls", __doc__, loads, AclComparison, CONTESTANTS, rounds=9))

@@ -1,4 +1,4 @@
-"""Two nodes of the same code, to which clients log in alike; only one has an authorizer."""
+"""Compares two minikafka nodes that both authenticate clients. Only one node has an authorizer."""
 
 import secrets
 from collections.abc import Iterator, Sequence
@@ -20,12 +20,17 @@ from minikafka.testing.security.keys import jaas_entry
 
 WITH_ACLS = "with ACLs"
 CONTESTANTS = {WITH_ACLS: Software.MINIKAFKA, "no authorizer": Software.MINIKAFKA}
-# On the plain listener, which no load uses, everybody is ANONYMOUS.
+# The benchmark administers the node through the plaintext listener, where every client is
+# ANONYMOUS. The loads do not use that listener.
 _AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
 
 
 class AclComparison(ClusterComparison):
-    """The login is PLAIN without TLS, which costs least and so hides least of the authorizer."""
+    """A comparison of a node that checks ACLs with a node that does not.
+
+    Clients authenticate with SASL/PLAIN without TLS. That is the cheapest mechanism, so it hides
+    the least of the authorizer's cost.
+    """
 
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]

@@ -1,21 +1,21 @@
-"""The ACLs of a company: five teams of twenty services, each a principal with ten ACLs."""
+"""The ACLs of a fictional company with five teams of 20 services, and ten ACLs per service."""
 
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.messages.create_acls import AclCreation
 
 LOAD_TEAM = "acls"
-"""The team whose services make the loads. The names of its topics and groups begin so."""
+"""The team whose services generate the loads. Its topic and group names start with this prefix."""
 _TEAMS = (LOAD_TEAM, "billing", "search", "shipping", "support")
 _SERVICES_PER_TEAM = 20
 
 
 def services(team: str) -> list[str]:
-    """The names of its users."""
+    """Return the user names of a team's services."""
     return [f"{team}-service-{number}" for number in range(_SERVICES_PER_TEAM)]
 
 
 def all_acls() -> list[AclCreation]:
-    """A thousand different ones, half of them prefixed."""
+    """Return 1,000 distinct ACLs, half of which have prefixed patterns."""
     return [
         acl
         for team, neighbour in zip(_TEAMS, (*_TEAMS[1:], _TEAMS[0]), strict=True)
@@ -25,7 +25,11 @@ def all_acls() -> list[AclCreation]:
 
 
 def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreation]:
-    """It may use what is its team's, except for the private topics, and a few of another team."""
+    """Return the ten ACLs of one service.
+
+    The service may use its team's resources except for private topics, and may read three topics of
+    the neighboring team.
+    """
     topic, prefixed, literal = ResourceType.TOPIC, PatternType.PREFIXED, PatternType.LITERAL
     allow, read, write = PermissionType.ALLOW, AclOperation.READ, AclOperation.WRITE
     rights = [

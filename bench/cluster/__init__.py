@@ -1,4 +1,4 @@
-"""`python -m bench.cluster`: three nodes of minikafka beside three of Apache Kafka.
+"""`python -m bench.cluster` compares three-node clusters of minikafka and Apache Kafka.
 
-What a failure costs, what replication costs, and what it takes to start and to have partitions.
+It measures startup, replication, failover, and the cost of many partitions.
 """

@@ -1,4 +1,4 @@
-"""Prints one table with ratios and writes JSON, as `python -m bench` does."""
+"""Compare three-node clusters, print a table with ratios, and save all rounds as JSON."""
 
 import argparse
 import resource
@@ -54,10 +54,10 @@ def main() -> int:
         print("\n".join(names))
         return 0
     chosen = [each for each in scenarios if each.name in options.only] if options.only else usual
-    # Apache Kafka keeps a file of each replica open.
+    # Apache Kafka keeps a file open for each replica.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    # Ended from outside, it still takes its nodes and their data with it.
+    # Exit through SystemExit on a signal, so that the nodes are stopped and their data is removed.
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, lambda ended_by, _frame: sys.exit(128 + ended_by))
     competing = contestants(options.subject, options.reference, options.baseline)

@@ -1,4 +1,4 @@
-"""The comparison in which each contestant is a cluster."""
+"""Runs benchmark scenarios in which each contestant is a cluster of one or three nodes."""
 
 import shutil
 from collections.abc import Iterator, Sequence
@@ -13,13 +13,13 @@ from bench.scenario import Work
 
 SETTINGS = {
     "auto.create.topics.enable": "false",
-    # No periodic rebalancing between rounds, in either cluster.
+    # A periodic leader rebalance could move leaders between rounds.
     "auto.leader.rebalance.enable": "false",
     "log.segment.delete.delay.ms": "200",
-    # Apache Kafka would remove no deleted topic in its first 30 s.
+    # By default, Apache Kafka does not remove the files of deleted topics in its first 30 s.
     "log.initial.task.delay.ms": "1000",
 }
-# The harness's settings are for three nodes.
+# The harness's default settings assume three nodes.
 ONE_NODE = {
     "default.replication.factor": "1",
     "min.insync.replicas": "1",
@@ -30,10 +30,13 @@ ONE_NODE = {
 
 
 class ClusterComparison(Comparison[RunningCluster]):
-    """Each contestant is a cluster of as many nodes as the scenario asks for."""
+    """A comparison in which each contestant is a cluster of the size that the scenario needs."""
 
     def run(self, scenarios: Sequence[ClusterScenario]) -> None:
-        """Add their rounds to `results`. Clusters of one size end before the next ones start."""
+        """Run the scenarios and add their rounds to `results`.
+
+        The clusters of one size are stopped before clusters of the next size start.
+        """
         for scenario in scenarios:
             if scenario.fresh:
                 self._on_fresh_brokers([scenario])
@@ -63,7 +66,7 @@ class ClusterComparison(Comparison[RunningCluster]):
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        """The contestant's nodes, neither formatted nor started."""
+        """Create the contestant's cluster without formatting or starting its nodes."""
         return RunningCluster(directory, node_count, settings, self.contestants[name], first_id=1)
 
     def _pids(self, brokers: RunningCluster) -> list[int]:

@@ -1,4 +1,4 @@
-"""kill -9 of one node: how long nothing is acknowledged, and how long until it is back."""
+"""Measures how long writes stall after `kill -9` of a node, and how long it takes to rejoin."""
 
 import threading
 import time
@@ -19,12 +19,15 @@ _EVERY_S = 0.02
 _PARKED_S = 20.0
 _CALM_S = 2.0
 _WRITER_RATE = 200
-# Longer than any timeout of Apache Kafka, so that only a hang reaches it.
+# This is longer than the failure timeouts of Apache Kafka, so only a hang reaches it.
 _PATIENCE_S = 60.0
 
 
 class Probe:
-    """One produce after the other, acks=all, `_EVERY_S` apart; `acked` has when each succeeded."""
+    """A thread that produces one record with acks=all every `_EVERY_S` seconds.
+
+    `acked` holds the time of each acknowledgement.
+    """
 
     def __init__(self, cluster: RunningCluster, topic: str) -> None:
         self._cluster = cluster
@@ -41,7 +44,7 @@ class Probe:
                 with self._leader().peer(_PARKED_S) as peer:
                     self._produce(Topic(peer, self._topic))
             except OSError:
-                pass  # The leader is gone, or nobody answers: look for the next one.
+                pass  # The leader is dead or unreachable, so look up the new leader.
             self._stopped.wait(_EVERY_S)
 
     def _leader(self) -> Node:
@@ -53,12 +56,12 @@ class Probe:
     def _produce(self, topic: Topic) -> None:
         while not self._stopped.is_set():
             if topic.produce(self._batch).error_code:
-                return  # It leads no longer, or too few replicas are in sync.
+                return  # The broker is no longer the leader, or too few replicas are in sync.
             self.acked.append(time.monotonic())
             self._stopped.wait(_EVERY_S)
 
     def longest_gap_ms(self, since: float) -> float:
-        """Between two acknowledgements of which the second came after `since`."""
+        """Return the longest gap between acknowledgements that ended after the time `since`."""
         pairs = pairwise(self.acked)
         return max((after - before) * 1000 for before, after in pairs if after > since)
 
@@ -74,7 +77,7 @@ class Probe:
 
 
 def metadata_back_ms(cluster: RunningCluster, since: float) -> float:
-    """Until one of the living nodes has a topic created."""
+    """Wait until a live node can create a topic, and return the milliseconds elapsed `since`."""
     number = 0
     while True:
         for node in cluster.living():
@@ -96,9 +99,10 @@ def _creates(peer: Peer, name: str) -> bool:
 
 
 class Failover(ClusterScenario):
-    """One partition with RF 3, min ISR 2, under two clients; kill -9 of one node, then its start.
+    """Kills one node with SIGKILL and restarts it, while two clients produce to one partition.
 
-    Default settings: Apache Kafka notices by its session of 9 s.
+    The partition has three replicas and a minimum ISR of 2. Timeouts have their defaults, so Apache
+    Kafka detects the failure when the broker session of 9 s expires.
     """
 
     who: ClassVar[str]
@@ -124,8 +128,8 @@ class Failover(ClusterScenario):
             killed = time.monotonic()
             victim.kill()
             metadata_ms = metadata_back_ms(cluster, killed)
-            # By now every request that waited for the killed node has ended: a leader notices a
-            # lost follower late.
+            # A leader is slow to notice a dead follower. Once the ISR has shrunk, no request is
+            # waiting for the killed node any more.
             cluster.wait_in_sync(roles.topic, count=2)
             probe.wait_for_one_after(time.monotonic())
             time.sleep(_CALM_S)

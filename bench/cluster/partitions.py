@@ -1,4 +1,4 @@
-"""Many replicated partitions: until each takes a produce, what they hold, one broker's return."""
+"""Measures creation time, memory use and failover time with many replicated partitions."""
 
 import time
 from contextlib import ExitStack
@@ -18,7 +18,7 @@ _RETRY_S = 0.05
 
 
 class ReplicatedPartitions(ClusterScenario):
-    """Topics of a thousand partitions, RF 3, made one after the other."""
+    """Creates topics of 1,000 partitions with three replicas, then kills and restarts a node."""
 
     fresh: ClassVar[bool] = True
 
@@ -66,7 +66,7 @@ class ReplicatedPartitions(ClusterScenario):
             traffic.create(peer, name, _PER_TOPIC, replicas=3)
 
     def _until(self, cluster: RunningCluster, in_sync: int) -> None:
-        """Until every partition has a leader and so many replicas in sync."""
+        """Wait until every partition has a leader and exactly `in_sync` in-sync replicas."""
         deadline = time.monotonic() + _PATIENCE_S
         for name in self._names:
             while not self._is(cluster, name, in_sync):
@@ -101,7 +101,7 @@ class ReplicatedPartitions(ClusterScenario):
 
 
 def produce_to_all(topic: Topic, indexes: list[int], batch: bytes) -> None:
-    """One request with a batch for each of the partitions, acks=all, until all have taken it."""
+    """Produce a batch to each partition in one request with acks=all, retrying those that fail."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while indexes:
         assert time.monotonic() < deadline, f"{topic.name}: {indexes} take nothing"

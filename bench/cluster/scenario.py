@@ -1,4 +1,4 @@
-"""A scenario on a cluster of three nodes, and what its rounds measure."""
+"""The base class of cluster scenarios, and helpers that create and delete their topics."""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -19,22 +19,28 @@ _numbers = count(1)
 
 
 class ClusterScenario(Work[RunningCluster]):
-    """Work for a cluster. If it is `fresh`, its nodes are formatted and not started."""
+    """A scenario that runs on a cluster.
+
+    If `fresh` is true, the scenario receives nodes that are formatted but not started.
+    """
 
     node_count: int = 3
 
 
 class Roles:
-    """The active controller does not lead the partition that is measured."""
+    """A new topic with one partition, and the role of each node in it.
+
+    The active controller is a replica of the partition, but not its leader.
+    """
 
     def __init__(self, cluster: RunningCluster) -> None:
         self.controller = cluster.controller()
         self.leader, self.follower = cluster.others(self.controller)
-        # A new one for each round: no log grows from round to round.
+        # Each round gets a new topic, so that the log does not grow from round to round.
         self.topic = f"round-{next(_numbers)}"
         ids = [self.leader.node_id, self.follower.node_id, self.controller.node_id]
         cluster.create_topic(self.topic, assignment=[ids])
-        # The leader may learn of its leadership later than other brokers.
+        # The leader may learn of its leadership later than the other brokers do.
         cluster.until("its leader to lead", self._leads)
 
     def _leads(self) -> bool:
@@ -47,7 +53,7 @@ class Roles:
 
 
 def delete_topics(cluster: RunningCluster, *topics: str) -> None:
-    """Delete them; their files are gone on return."""
+    """Delete the topics and wait until their files have been removed."""
     states = [DeleteTopicState(name=topic) for topic in topics]
     request = DeleteTopicsRequest(topics=states, timeout_ms=10_000)
 

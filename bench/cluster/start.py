@@ -1,4 +1,4 @@
-"""Three nodes on fresh disks: how long until they take a replicated produce, and what they hold."""
+"""Measures the startup time of a three-node cluster, and its memory and CPU use when idle."""
 
 import time
 from typing import ClassVar
@@ -19,7 +19,7 @@ _RETRY_S = 0.005
 
 
 class StartUp(ClusterScenario):
-    """The nodes are formatted beforehand. A client creates a topic as soon as it may."""
+    """Starts three formatted nodes while a client keeps trying to create a topic and produce."""
 
     name = "start"
     fresh: ClassVar[bool] = True

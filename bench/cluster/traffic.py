@@ -1,4 +1,4 @@
-"""What replication costs: acks=all to three replicas, min ISR 2, from the raw client."""
+"""Measures the cost of replication with acks=all, three replicas and a minimum ISR of 2."""
 
 import statistics
 import struct
@@ -27,10 +27,10 @@ def _now_ms() -> int:
 
 
 class ProduceReplicated(ClusterScenario):
-    """One connection, eight requests in flight, acks=all, one partition, RF 3, min ISR 2.
+    """Produces to one partition with three replicas and acks=all, with eight requests in flight.
 
-    Each round's topic is deleted: memory that the disk's cache takes anew is dear (see
-    `machine_memory`).
+    The topic is deleted after each round, because growing the page cache is expensive on a virtual
+    machine (see `machine_memory`).
     """
 
     warm_up_rounds: ClassVar[int] = 3
@@ -76,7 +76,7 @@ class ProduceReplicated(ClusterScenario):
 
 
 class OneAtATime(ClusterScenario):
-    """Records of 100 B, each sent when the one before was acknowledged by all replicas."""
+    """Sends records of 100 B, each after all replicas have acknowledged the previous record."""
 
     name = "latency"
     warm_up_rounds: ClassVar[int] = 3
@@ -104,7 +104,7 @@ class OneAtATime(ClusterScenario):
 
 
 class EndToEnd(ClusterScenario):
-    """1,000 records a second, each in a produce of its own, and a consumer that waits for them."""
+    """Sends 1,000 records a second, one per request, and times their arrival at a consumer."""
 
     name = "end-to-end"
     warm_up_rounds: ClassVar[int] = 2
@@ -121,7 +121,8 @@ class EndToEnd(ClusterScenario):
         with roles.leader.peer(30) as fetching, roles.leader.peer(30) as producing:
             consumer = threading.Thread(target=self._consume, args=(fetching, roles.topic, took))
             interval_s = sys.getswitchinterval()
-            # Three threads that mostly wait: none of them should wait for another's turn.
+            # The three threads mostly wait. A short switch interval keeps the wait for the GIL out
+            # of the measured latency.
             sys.setswitchinterval(0.0002)
             try:
                 consumer.start()

@@ -1,1 +1,1 @@
-"""`python -m bench.coordinators`: transactions, consumer groups and committed offsets."""
+"""`python -m bench.coordinators` measures transactions, groups, committed offsets and queues."""

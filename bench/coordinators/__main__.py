@@ -1,4 +1,4 @@
-"""Transactions, consumer groups, committed offsets and queues, beside Apache Kafka."""
+"""Compare transactions, consumer groups, committed offsets and queues with Apache Kafka."""
 
 import sys
 

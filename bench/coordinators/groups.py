@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848: what heartbeats cost, and how soon a group settles."""
+"""Measures the cost of heartbeats and the duration of rebalances in KIP-848 consumer groups."""
 
 import time
 from typing import Any
@@ -13,11 +13,14 @@ from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHe
 
 PARTITIONS = 12
 _LEAVING = -1
-_ERROR_AT = 13  # behind size, correlation id, tags and throttle time
+_ERROR_AT = 13  # after the size, correlation id, tagged fields and throttle time
 
 
 class Member:
-    """A member of the group that is named as its topic. It acknowledges assignments at once."""
+    """A group member that acknowledges each new assignment immediately.
+
+    The member subscribes to the topic that has the same name as its group.
+    """
 
     def __init__(self, peer: Peer, group: str, number: int) -> None:
         self.peer = peer
@@ -61,7 +64,7 @@ def _prepare(broker: RunningBroker, topic: str) -> None:
 
 
 class Heartbeats(Scenario):
-    """A settled group of 1,000 members; each has a connection and one heartbeat in flight."""
+    """Sends heartbeats from a stable group of 1,000 members, each on a separate connection."""
 
     name = "heartbeats"
     figures = (
@@ -77,7 +80,7 @@ class Heartbeats(Scenario):
     def prepare(self, broker: RunningBroker) -> None:
         _prepare(broker, self.name)
         members = [Member(connect(broker), self.name, number) for number in range(self.MEMBERS)]
-        time.sleep(1.1)  # group.consumer.assignment.interval.ms
+        time.sleep(1.1)  # Wait until group.consumer.assignment.interval.ms has passed.
         for member in members * 3:
             member.heartbeat()
         assert _is_balanced(members)
@@ -103,7 +106,10 @@ class Heartbeats(Scenario):
 
 
 class Rebalances(Scenario):
-    """Three members and twelve partitions; they send heartbeats as often as the broker says."""
+    """Times the rebalance of 12 partitions when a third member joins, leaves or times out.
+
+    The members send heartbeats at the interval that the broker returns.
+    """
 
     name = "rebalances"
     fresh = True
@@ -127,7 +133,7 @@ class Rebalances(Scenario):
 
 
 def _settle(members: list[Member]) -> float:
-    """Seconds until these members share all partitions evenly."""
+    """Send heartbeats until the members share all partitions evenly. Return the seconds elapsed."""
     started = time.monotonic()
     while not _is_balanced(members):
         assert time.monotonic() - started < 120, "the group does not settle"

@@ -1,4 +1,4 @@
-"""How long committed offsets cannot be read after a kill -9."""
+"""Measures how long committed offsets are unavailable when a broker restarts after `kill -9`."""
 
 import time
 
@@ -19,7 +19,10 @@ _CONNECTIONS = 200
 
 
 class OffsetsLoad(Scenario):
-    """500,000 commits of four partitions each by 10,000 groups, kill -9, a start."""
+    """Sends 500,000 offset commits from 10,000 groups, then kills and restarts the broker.
+
+    Each commit covers four partitions.
+    """
 
     name = "offsets-load"
     fresh = True
@@ -72,7 +75,10 @@ def _commit_all(broker: RunningBroker) -> None:
 
 
 def _until_readable(peer: Peer, offset: int) -> float:
-    """Wait for groups of all partitions of `__consumer_offsets`; the longest answer, in seconds."""
+    """Wait until the coordinator serves committed offsets. Return the longest latency in seconds.
+
+    The function queries 300 groups in order to cover all partitions of `__consumer_offsets`.
+    """
     topics = [offset_fetch.OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])]
     waits_s = []
 

@@ -1,4 +1,4 @@
-"""A share group of four workers empties a topic: Apache Kafka's own load, with its defaults."""
+"""Measures a share group of four workers, driven by Apache Kafka's share consumer perf test."""
 
 import subprocess
 from itertools import count
@@ -18,21 +18,24 @@ from minikafka.server.metadata.image import GROUP_RESOURCE
 
 WORKERS = PARTITIONS = 4
 BATCH_RECORDS = 150
-"""Of 100 B: what fits a producer's default batch."""
+"""The number of 100 B records that fit into a producer's default batch size."""
 RECORDS = PARTITIONS * BATCH_RECORDS * 2500
 _TOOL = "org.apache.kafka.tools.ShareConsumerPerformance"
 _TIMEOUT_S = 600
 
 
 class Queue(Scenario):
-    """Each round is a new group, from its first heartbeat to its last acknowledgement."""
+    """Consumes a whole topic with a new share group in each round.
+
+    The measurement runs from the group's first heartbeat to its last acknowledgement.
+    """
 
     name = "queue"
     figures = (
         Figure("cpu_s", "broker CPU, a queue of four workers", "s per million records", 0.5),
         Figure("per_s", "throughput", "records/s", more_is_better=True),
     )
-    # Workers would get their partitions only after five seconds.
+    # With the default heartbeat interval, workers would wait five seconds for their partitions.
     settings = (
         ("group.share.min.heartbeat.interval.ms", "500"),
         ("group.share.heartbeat.interval.ms", "500"),

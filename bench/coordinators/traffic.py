@@ -1,4 +1,4 @@
-"""What the scenarios of both coordinators ask."""
+"""Request helpers that the group and transaction coordinator scenarios share."""
 
 import time
 from collections.abc import Callable
@@ -20,7 +20,10 @@ _RETRIABLE = (
 
 
 def until_served(ask: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
-    """Ask again while the coordinator is not ready; any other error ends the run."""
+    """Repeat a request until the coordinator accepts it, and return the response.
+
+    An error that is not retriable fails the run.
+    """
     deadline = time.monotonic() + _PATIENCE_S
     while (answer := ask(*arguments, **options)).error_code:
         assert answer.error_code in _RETRIABLE, answer
@@ -30,5 +33,5 @@ def until_served(ask: Callable[..., Any], *arguments: Any, **options: Any) -> An
 
 
 def find_coordinator(peer: Peer, key_type: int) -> None:
-    """Have the broker create the coordinator's topic."""
+    """Send FindCoordinator requests until the broker has created the coordinator's topic."""
     until_served(peer.call, FindCoordinatorRequest(key="bench", key_type=key_type), 3)

@@ -1,4 +1,4 @@
-"""One producer's transactions, one after the other, in the protocol of Kafka 4 (KIP-890)."""
+"""Measures consecutive transactions of one producer, using the protocol of Kafka 4 (KIP-890)."""
 
 import statistics
 import struct
@@ -19,7 +19,7 @@ _CRC_AT, _ATTRIBUTES_AT, _PRODUCER_AT = 17, 21, 43
 
 
 class Transactions(Scenario):
-    """Each transaction has one batch of 100 B records for one partition, and is committed."""
+    """Commits transactions that each write one batch of 100 B records to one partition."""
 
     def __init__(self, records: int) -> None:
         self.name = f"transactions-{records}"
@@ -68,6 +68,10 @@ class Transactions(Scenario):
 
 
 def _set_producer(batch: bytearray, producer_id: int, epoch: int) -> None:
-    """Every transaction has an epoch of its own; building the batch anew would bound the rate."""
+    """Patch the producer id and epoch into the batch, and update its CRC.
+
+    The epoch changes with every transaction, and rebuilding the batch each time would limit the
+    rate.
+    """
     struct.pack_into(">qh", batch, _PRODUCER_AT, producer_id, epoch)
     struct.pack_into(">I", batch, _CRC_AT, crc32c(memoryview(batch)[_ATTRIBUTES_AT:]))

@@ -1,4 +1,4 @@
-"""The clients that make the loads: franz-go, librdkafka and Apache Kafka's own perf test."""
+"""The clients that generate the loads: franz-go, librdkafka and Apache Kafka's perf test."""
 
 import json
 import shutil
@@ -28,31 +28,35 @@ from bench.everyday.secured import SecuredCluster
 GO_SOURCES = Path(__file__).with_name("franz")
 _GO_PROGRAM = PROJECT / "build/bench/franz"
 _LIBRDKAFKA_PROGRAM = Path(__file__).with_name("librdkafka_producer.py")
-# In the log, with key and header: the mean of sizes whose median is 300 bytes.
+# This is the mean size of a record in the log, including key and header, when the median value has
+# 300 bytes.
 _MEAN_RECORD_BYTES = 420
 
 
 class Client(Protocol):
-    """A client program with the work that it is given in each round."""
+    """A client program and the work that it does in each round."""
 
     @property
     def reads_along(self) -> bool:
-        """Whether consumers read the records as they are written."""
+        """Whether consumers read the records while they are being written."""
 
     @property
     def written_bytes(self) -> int:
-        """About how much a round adds to the logs, before compression and replication."""
+        """The approximate bytes written per round, before compression and replication."""
 
     def install(self) -> str | None:
-        """Make the program ready; where that is impossible, say what is lacking."""
+        """Build or download the program. Return None on success, or the reason for the failure."""
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:
-        """One round on these topics. Raises LoadFailed if the program fails."""
+        """Run one round on the given topics. Raises `LoadFailed` if the program fails."""
 
 
 @dataclass(frozen=True)
 class FranzGo:
-    """Keyed JSON of varying size with a header. The fields are those of `plan` in franz/main.go."""
+    """A franz-go program that sends keyed JSON records of varying size, each with one header.
+
+    The fields correspond to those of `plan` in franz/main.go.
+    """
 
     producers: int
     consumers: int
@@ -90,7 +94,7 @@ class FranzGo:
 
 @dataclass(frozen=True)
 class Librdkafka:
-    """One producer of confluent-kafka, as fast as it goes: keyed random bytes of varying size."""
+    """One unthrottled confluent-kafka producer that sends keyed random values of varying size."""
 
     records: int
     reads_along = False
@@ -110,7 +114,7 @@ class Librdkafka:
 
 @dataclass(frozen=True)
 class PerfTest:
-    """kafka-producer-perf-test, as fast as it goes: records of one size without keys."""
+    """Kafka's kafka-producer-perf-test, which sends unkeyed records of one size, unthrottled."""
 
     records: int
     record_bytes: int
@@ -134,13 +138,15 @@ class PerfTest:
         arguments += ["--throughput", "-1"]
         tool = apache.TOOLS["kafka-producer-perf-test"]
         with running(apache.command(tool, arguments, apache.TOOL_FLAGS)) as program:
-            # The tool does not say when it begins, and its JVM's start is not to be measured.
+            # The tool does not report when it starts producing. Wait for its first records, so that
+            # the startup of its JVM is not measured.
             while not (early := record_count(end_offsets(cluster, [topic])) - record_count(topics)):
                 if program.process.poll() is not None:
                     raise program.failure()
                 time.sleep(0.02)
             with accounting.spending([node.pid for node in cluster.nodes]) as spent:
-                # Only the last of its lines has percentiles; it begins "N records sent".
+                # Only the tool's last line contains percentiles. That line starts with "N records
+                # sent".
                 summary = program.line_with("99th")
         acknowledged = int(summary.split()[0])
         return Outcome(spent, acknowledged, measured=acknowledged - early)

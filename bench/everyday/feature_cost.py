@@ -1,4 +1,4 @@
-"""The command line of a suite that runs loads on minikafka with a feature, and without it."""
+"""The command line of benchmarks that compare minikafka with and without one feature."""
 
 import argparse
 import sys
@@ -23,7 +23,10 @@ def run_feature_cost(
     contestants: dict[str, Software],
     rounds: int,
 ) -> int:
-    """The suite `bench.<name>`, by default with so many rounds; returns the exit status."""
+    """Run the command `python -m bench.<name>` and return its exit status.
+
+    `rounds` is the default of the `--rounds` option.
+    """
     parser = argparse.ArgumentParser(prog=f"python -m bench.{name}", description=description)
     parser.add_argument("--rounds", type=int, default=rounds, help="alternations per load")
     parser.add_argument("--only", action="append", choices=[each.name for each in loads])

@@ -1,6 +1,7 @@
-"""`librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`: one producer with librdkafka's defaults.
+"""A producer with librdkafka's defaults. Usage: `librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`.
 
-It sends keyed random bytes as fast as it goes, and prints what `rounds.run_program` expects.
+The program sends keyed random values as fast as it can, and prints the lines that
+`rounds.run_program` expects.
 """
 
 import json
@@ -11,7 +12,7 @@ from random import Random
 
 from confluent_kafka import KafkaError, Message, Producer
 
-# As in franz/producers.go.
+# These values match franz/producers.go.
 _KEY_COUNT = 50_000
 _VALUE_COUNT = 4096
 _MEDIAN_VALUE_BYTES = 300
@@ -35,7 +36,7 @@ def _refused(error: KafkaError | None, _message: Message) -> None:
 def _send(
     producer: Producer, topic: str, keys: list[bytes], values: list[bytes], count: int
 ) -> None:
-    """Returns when all are acknowledged."""
+    """Send `count` records and wait until all are acknowledged."""
     for key, value in islice(zip(cycle(keys), cycle(values)), count):
         while True:
             try:
@@ -48,11 +49,11 @@ def _send(
 
 
 def main(bootstrap: str, topic: str, count: int) -> None:
-    """Send a few records to connect, and then `count` that are measured."""
+    """Send a few records to establish the connections, then send `count` measured records."""
     random = Random(0)
     keys = [b"account-%d" % random.randrange(_KEY_COUNT) for _ in range(_KEY_COUNT)]
     values = [_value(random) for _ in range(_VALUE_COUNT)]
-    # A call into Python for each acknowledgement would slow the producer.
+    # Report only errors, because a Python callback per acknowledgement would slow the producer.
     reports = {"on_delivery": _refused, "delivery.report.only.error": True}
     producer = Producer({"bootstrap.servers": bootstrap, **reports})
     _send(producer, topic, keys, values, _FIRST_RECORDS)

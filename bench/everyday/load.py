@@ -1,4 +1,4 @@
-"""An everyday load as a scenario: its topics, its figures, and the count of its records."""
+"""Runs an everyday load as a scenario: creates its topics, measures it, and counts its records."""
 
 from collections.abc import Iterable, Sequence
 from itertools import count
@@ -13,15 +13,17 @@ from bench.everyday.clients import Client
 from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count
 from bench.scenario import Figure, Figures
 
-# With more of its CPU in the compiler, a JVM also runs much code that is not optimized yet.
+# A JVM that spends more than this share of its CPU compiling also runs much unoptimized code.
 _COLD_COMPILING_SHARE = 0.1
 
 
 class Load(ClusterScenario):
-    """Real clients on one node or three; every partition has a replica on each node.
+    """A workload from real clients on one or three nodes, with a replica of each partition per
+    node.
 
-    Where a group reads along, all rounds use the same topics, as services do. A load without
-    readers writes hundreds of megabytes, so each of its rounds has a topic that is then deleted.
+    A load with consumers uses the same topics in all rounds, as a long-running service does. A load
+    without consumers writes hundreds of megabytes, so each round creates a topic and deletes it
+    afterwards.
     """
 
     warm_up_rounds: ClassVar[int] = 1
@@ -39,7 +41,11 @@ class Load(ClusterScenario):
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """The ratios are goals, ours over the reference's; those of CPU are per record."""
+        """Define a load and its goals.
+
+        Each ratio argument is an upper bound on minikafka's result divided by the reference's
+        result. CPU time is compared per record.
+        """
         self.name = name
         self.client = client
         self.node_count = node_count
@@ -67,7 +73,7 @@ class Load(ClusterScenario):
             self._lasting_topics[cluster] = self._create_topics(cluster)
 
     def run(self, cluster: RunningCluster) -> Figures:
-        """Raises LoadFailed if a client fails, or a record is lost or repeated."""
+        """Run one round. Raises `LoadFailed` if a client fails or record counts differ."""
         topics = self._lasting_topics.get(cluster) or self._create_topics(cluster)
         before = end_offsets(cluster, topics)
         try:
@@ -93,7 +99,10 @@ class Load(ClusterScenario):
 
 
 def figures_of(outcome: Outcome) -> Figures:
-    """What a JVM still spends on compiling is not counted: one that runs for days spends none."""
+    """Compute the figures of a round.
+
+    CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
+    """
     spent = outcome.spent
     return {
         "cpu_us": (spent.total_s - spent.compiling_s) / outcome.measured * 1e6,
@@ -105,7 +114,7 @@ def figures_of(outcome: Outcome) -> Figures:
 
 
 def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
-    """The loads whose clients are there or can be installed, and sentences about the others."""
+    """Return the loads whose clients can be installed, and messages that explain the others."""
     one_of_each = {type(load.client): load.client for load in loads}
     lacks = {kind: client.install() for kind, client in one_of_each.items()}
     sentences = [
@@ -117,7 +126,7 @@ def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
 
 
 def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
-    """A sentence if a JVM was not warm in the rounds that count; else none."""
+    """Return a warning if a JVM was not warm during the measured rounds, or else an empty list."""
     cold = [
         f"{load.name} ({share:.0%})"
         for load in loads

@@ -1,4 +1,4 @@
-"""One round of a client program: what it reports, what the brokers spent and what they hold."""
+"""Runs a client program for one round, measures broker CPU, and checks the record counts."""
 
 import json
 import subprocess
@@ -15,20 +15,21 @@ from harness.wire import AnswerError
 
 from bench import accounting
 
-# Topic to the end offset of each of its partitions.
+# Maps a topic to the end offset of each of its partitions.
 EndOffsets = dict[str, list[int]]
 
 
 class LoadFailed(Exception):
-    """A client has failed or the records do not add up, so no figure of the run is to be used."""
+    """A client failed or the record counts do not match, so the results of the run are invalid."""
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """What became of the records of a round.
+    """The record counts, latencies and resource usage of one round.
 
-    `measured` of the `acknowledged` records fell into the time for which `spent` was taken.
-    `unread` ones never reached a consumer; `surplus` ones reached one again, or were never sent.
+    `measured` is the number of `acknowledged` records that were sent while `spent` was being
+    measured. `unread` counts records that never reached a consumer. `surplus` counts records that a
+    consumer received twice or that were never sent.
     """
 
     spent: accounting.Spent
@@ -40,9 +41,9 @@ class Outcome:
     p99_ms: float = 0.0
 
     def verify(self, stored: int) -> None:
-        """Raises LoadFailed unless each record is in the logs once and, if any was read, read once.
+        """Raise `LoadFailed` unless each record was stored once and, with consumers, read once.
 
-        `stored` is by how many records the logs have grown.
+        `stored` is the number of records by which the logs grew.
         """
         if stored != self.acknowledged or self.unread or self.surplus:
             raise LoadFailed(
@@ -54,7 +55,7 @@ class Outcome:
 
 
 def end_offsets(cluster: RunningCluster, topics: Sequence[str]) -> EndOffsets:
-    """The high watermarks, as soon as all partitions have leaders that know it."""
+    """Return the high watermarks of the topics, waiting until every partition's leader is ready."""
     return {
         topic: cluster.until(f"the end offsets of {topic}", partial(_end_offsets, cluster, topic))
         for topic in topics
@@ -73,24 +74,27 @@ def _end_offsets(cluster: RunningCluster, topic: str) -> list[int] | None:
                 for index in (index for index in leaders if leaders[index] == node.node_id):
                     offsets[index] = wire.end_offset(topic, index)
     except AnswerError:
-        return None  # This node has not heard of a new topic yet.
+        return None  # The node has not learned of the new topic yet.
     return offsets
 
 
 def record_count(offsets: EndOffsets) -> int:
-    """How many records have ever been written to these partitions."""
+    """Return the total number of records ever written to the partitions."""
     return sum(map(sum, offsets.values()))
 
 
 @dataclass(frozen=True)
 class Program:
-    """A client's process, and the file that takes its complaints."""
+    """A client process and the temporary file that captures its standard error."""
 
     process: subprocess.Popen[str]
     complaints: IO[str]
 
     def line_with(self, text: str) -> str:
-        """The next line of its output that has the text. Raises LoadFailed if it ends before."""
+        """Return the next line of output that contains `text`.
+
+        Raises `LoadFailed` if the process exits first.
+        """
         assert self.process.stdout is not None
         for line in self.process.stdout:
             if text in line:
@@ -98,7 +102,7 @@ class Program:
         raise self.failure()
 
     def failure(self) -> LoadFailed:
-        """Wait for its end; the error has the last that it said."""
+        """Wait for the process to exit, and return an error with the end of its standard error."""
         code = self.process.wait()
         self.complaints.seek(0)
         said = self.complaints.read()[-2000:].strip()
@@ -107,7 +111,7 @@ class Program:
 
 @contextmanager
 def running(command: Sequence[str]) -> Iterator[Program]:
-    """The command as a child process, which does not outlive the body."""
+    """Run the command as a child process, and kill it when the block exits."""
     with (
         tempfile.TemporaryFile("w+") as complaints,
         subprocess.Popen(
@@ -123,7 +127,7 @@ def running(command: Sequence[str]) -> Iterator[Program]:
 def run_program(cluster: RunningCluster, command: Sequence[str]) -> Outcome:
     """Run a client that prints "begin", "end" and then the counts of an `Outcome` as JSON.
 
-    The brokers' CPU is taken between the first two lines. Raises LoadFailed if the client fails.
+    Broker CPU is measured between "begin" and "end". Raises `LoadFailed` if the client fails.
     """
     with running(command) as program:
         program.line_with("begin")

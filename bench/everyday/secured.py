@@ -1,6 +1,6 @@
-"""Nodes with a second, secured listener, which the clients of a load use.
+"""Nodes that have a second, secured listener for the clients of a load.
 
-Topics are made and records counted through the plain one.
+The benchmark still creates topics and counts records through the plaintext listener.
 """
 
 from collections.abc import Mapping
@@ -13,9 +13,9 @@ from bench.cluster.comparison import ClusterComparison
 
 
 class SecuredCluster(RunningCluster):
-    """One node whose listener CLIENT has the `protocol`.
+    """A single node with an extra listener named CLIENT that uses the given security `protocol`.
 
-    `access` is how a client gets in: fields of `plan` in franz/main.go.
+    `access` holds the address and credentials for clients, as fields of `plan` in franz/main.go.
     """
 
     def __init__(
@@ -41,12 +41,12 @@ class SecuredCluster(RunningCluster):
 
 
 class TlsComparison(ClusterComparison):
-    """Each contestant is one node that shows its clients a certificate, and asks for none."""
+    """A comparison of single nodes that use TLS and do not require client certificates."""
 
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        # It needs `cryptography`, which the rest of the benchmark does without.
+        # Import late, because the rest of the benchmark works without the `cryptography` package.
         from harness.certificates import Identity
 
         assert node_count == 1, "a secured cluster has one node"

@@ -1,1 +1,1 @@
-"""What metrics cost: while nobody reads them, and during a scrape."""
+"""Measures the overhead of collecting metrics, and the effect of a scrape on other clients."""

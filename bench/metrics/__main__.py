@@ -1,4 +1,4 @@
-"""Everyday loads on minikafka with metrics that nobody reads, beside the same without them."""
+"""Compare everyday loads with metrics enabled but not scraped, and with metrics disabled."""
 
 import sys
 from pathlib import Path
@@ -15,7 +15,7 @@ CONTESTANTS = {WITH_METRICS: Software.MINIKAFKA, "without": Software.MINIKAFKA}
 
 
 class MetricsComparison(ClusterComparison):
-    """Two nodes of the same code; one has the port."""
+    """A comparison of two minikafka nodes, of which only one has a metrics port."""
 
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]

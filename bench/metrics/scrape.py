@@ -1,4 +1,4 @@
-"""How long a scrape of 10,000 partitions and 100,000 groups holds other clients up."""
+"""Measures how long a metrics scrape of 10,000 partitions and 100,000 groups delays clients."""
 
 import sys
 import tempfile
@@ -24,7 +24,7 @@ _PIPELINED = 500
 
 
 def main() -> int:
-    """Prints a line for each scrape; 1 if the goal is missed."""
+    """Print the result of each scrape. Return 1 if the latency goal is missed, or else 0."""
     port = free_port()
     settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
     with (

@@ -1,4 +1,4 @@
-"""The scenarios in the order in which they run and are reported."""
+"""The single-broker scenarios, in the order in which they run and are reported."""
 
 from bench.scenario import Scenario
 from bench.scenarios.compaction import Compaction
@@ -12,7 +12,7 @@ MIB = 1 << 20
 
 
 def all_scenarios() -> list[Scenario]:
-    """A new object of each. Those that are not extra take about three minutes of `make bench`."""
+    """Create all scenarios. The default scenarios take about three minutes in `make bench`."""
     usual = [
         Start(),
         Idle(connections=1000),

@@ -1,4 +1,4 @@
-"""Compaction: how fast a log is compacted, and what that does to somebody else's produce."""
+"""Measures the speed of log compaction and its effect on the latency of other producers."""
 
 import os
 import random
@@ -31,17 +31,22 @@ FLOOR_READ_BYTES = 1 << 16
 
 
 class Compaction(Scenario):
-    """A log of keyed records, each key many times, becomes a compacted topic's.
+    """Enables compaction on a topic whose log contains many records for each key.
 
-    Twice: with nothing else to do (MB/s of log, until the cleaner's checkpoint says so), and while
-    one 100 B record at a time is produced elsewhere, whose waits are compared with those before.
+    Each round compacts two logs. The first is compacted on an idle broker, and is timed until the
+    cleaner's checkpoint shows that it is clean. The second is compacted while a client produces
+    single 100 B records to another topic. That client's latency is compared with its latency before
+    the compaction.
     """
 
-    # The cleaner begins when it is given something to do, not up to 15 s later.
+    # With the default backoff, the cleaner could start up to 15 s late.
     settings = (("log.cleaner.backoff.ms", "50"),)
 
     def __init__(self, *, record_bytes: int, records: int, keys: int, varied: bool = False) -> None:
-        """`varied`: values of half to one and a half `record_bytes`, and keys of 12 to 36 bytes."""
+        """Define the log to compact.
+
+        With `varied`, values have 0.5 to 1.5 times `record_bytes`, and keys have 12 to 36 bytes.
+        """
         self.name = "compaction-varied" if varied else "compaction"
         self.varied = varied
         self.record_bytes = record_bytes
@@ -98,8 +103,10 @@ class Compaction(Scenario):
         }
 
     def run_floor(self, directory: Path) -> Figures:
-        """Read and checksum the log once, write and flush the share that stays; and the waits for
-        a bare loop that has nothing else to do.
+        """Time the minimal I/O of a compaction, and the produce latency of an idle floor server.
+
+        The minimal I/O is to read and checksum the log once, and to write and flush the part that
+        remains.
         """
         positions = range(0, self.records * self.record_bytes, FLOOR_READ_BYTES)
         with (
@@ -139,7 +146,7 @@ class Compaction(Scenario):
         return [Written(draw.choice(keys), draw.choice(values)) for _ in range(self.records)]
 
     def _fill(self, broker: RunningBroker, topic: str) -> int:
-        """A topic that is not compacted yet; the bytes of its log that could be."""
+        """Create and fill an uncompacted topic. Return the size of its closed segments in bytes."""
         with broker.connect() as admin:
             admin.create_topic(topic, configs={"segment.bytes": str(16 << 20)})
         produce(broker.bootstrap, topic, self._written)
@@ -147,7 +154,11 @@ class Compaction(Scenario):
         return sum(path.stat().st_size for path in logs[:-1])
 
     def _compact(self, broker: RunningBroker, topic: str, meanwhile: Callable[[], None]) -> float:
-        """Let the cleaner have the topic, until it is clean up to its active segment."""
+        """Enable compaction on the topic, and return the seconds until its closed segments are
+        clean.
+
+        `meanwhile` is called repeatedly during the wait.
+        """
         logs = sorted((broker.log_dir / f"{topic}-0").glob("*.log"))
         done = f"{topic} 0 {int(logs[-1].stem)}"
         checkpoint = broker.log_dir / "cleaner-offset-checkpoint"

@@ -1,4 +1,4 @@
-"""Memory of connections that are idle, never send what they announce, or read no responses."""
+"""Measures the broker memory used by idle connections and by clients that misbehave."""
 
 import socket
 import struct
@@ -15,7 +15,7 @@ SETTLE_S = 0.7
 
 
 class Idle(Scenario):
-    """Connections that send ApiVersions and are idle afterwards."""
+    """Opens connections that send one ApiVersions request and then stay idle."""
 
     name = "idle-connections"
     fresh = True
@@ -28,7 +28,8 @@ class Idle(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         hello = request(API_VERSIONS, 0, b"")
-        _greet(broker, hello)  # What the first request loads is not a connection's cost.
+        # The first request loads code, which must not count as memory per connection.
+        _greet(broker, hello)
         before = resident_bytes(broker.pid)
         peers = [_greet(broker, hello) for _ in range(self.connections)]
         time.sleep(SETTLE_S)
@@ -38,7 +39,7 @@ class Idle(Scenario):
 
 
 class Announced(Scenario):
-    """Clients that announce a huge Produce request and send only its header."""
+    """Opens connections that announce a huge Produce request but send only its header."""
 
     name = "announced"
     fresh = True
@@ -64,7 +65,7 @@ class Announced(Scenario):
 
 
 class NonDraining(Scenario):
-    """Consumers that fetch much data and do not read the response."""
+    """Opens consumers that fetch a large amount of data and never read the response."""
 
     name = "non-draining"
     fresh = True

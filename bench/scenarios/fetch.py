@@ -1,4 +1,4 @@
-"""Fetch: a log of 16 KiB batches read from the page cache, by the size of a fetch."""
+"""Measures the cost of fetching 16 KiB batches from the page cache, for several fetch sizes."""
 
 import time
 import uuid
@@ -14,7 +14,7 @@ LOG_BYTES = 128 << 20
 
 
 class FetchLog(Scenario):
-    """One connection, one partition, the same log over and over."""
+    """Reads the log of one partition repeatedly over one connection."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Produce: by batch size, many small requests, and the wait for one acknowledgement."""
+"""Measures the cost of producing batches and small requests, and the acknowledgement latency."""
 
 import statistics
 import time
@@ -13,10 +13,10 @@ IN_FLIGHT = 8
 
 
 class ProduceBatches(Scenario):
-    """One connection, eight requests in flight, one batch per request, one partition, acks=1.
+    """Produces to one partition with acks=1, one batch per request and eight requests in flight.
 
-    `records` None means: as many as fill 16 KiB. Each round has a topic of its own, deleted
-    afterwards, so that the disk does not fill.
+    If `records` is None, each batch has as many records as fit into 16 KiB. Each round creates a
+    topic and deletes it afterwards, so that the disk does not fill up.
     """
 
     def __init__(
@@ -65,7 +65,10 @@ class ProduceBatches(Scenario):
 
 
 def wait_until_removed(broker: RunningBroker, topic: str) -> None:
-    """Until the files are gone: giving their pages back costs 0.1 s/GB, and no later round's."""
+    """Wait until the files of a deleted topic have been removed.
+
+    Freeing their pages costs 0.1 CPU-seconds per GB, which must not be charged to a later round.
+    """
     deadline = time.perf_counter() + 60
     while any(broker.log_dir.glob(f"{topic}*")):
         assert time.perf_counter() < deadline, f"{topic} is still on the disk"
@@ -73,7 +76,10 @@ def wait_until_removed(broker: RunningBroker, topic: str) -> None:
 
 
 class SmallRequests(Scenario):
-    """Batches of one 100 B record: eight in flight on one connection, or one on each of many."""
+    """Sends Produce requests that each contain one 100 B record.
+
+    A single connection has eight requests in flight. With several connections, each has one.
+    """
 
     def __init__(self, name: str, *, connections: int, requests: int) -> None:
         self.name = name
@@ -117,7 +123,7 @@ class SmallRequests(Scenario):
 
 
 class AckLatency(Scenario):
-    """One connection, one 100 B record at a time, acks=all: how long until it is acknowledged."""
+    """Measures the latency of producing one 100 B record at a time with acks=all."""
 
     name = "latency"
     figures = (

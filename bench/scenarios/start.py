@@ -1,4 +1,4 @@
-"""Start: time from exec to the first response, and the memory of an idle broker."""
+"""Measures the time from process start to the first response, and the memory of an idle broker."""
 
 import time
 
@@ -11,7 +11,7 @@ IDLE_S = 2.0
 
 
 class Start(Scenario):
-    """A new process on empty storage. Formatting, which Kafka's users do by hand, is apart."""
+    """Starts a broker on empty storage. Kafka's manual formatting step is timed separately."""
 
     name = "start"
     fresh = True

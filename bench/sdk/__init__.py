@@ -1,13 +1,13 @@
-"""The SDK beside confluent-kafka and aiokafka on one broker, in one run.
+"""Compares the SDK with confluent-kafka and aiokafka on one broker.
 
-    python -m bench.sdk               # starts Apache Kafka, or minikafka without Java
+    python -m bench.sdk               # starts Apache Kafka, or minikafka if Java is missing
     python -m bench.sdk HOST:PORT --only produce --rounds 9
 
-The load is what services send: keyed JSON of varying size with a header, on 12 partitions. All
-clients do the same work. They produce with acks=all, idempotence, murmur2 and 5 ms of linger; they
-consume with CRCs checked, and read each record's key, value and headers.
+The records are keyed JSON of varying size with one header, on 12 partitions. All clients do the
+same work. They produce with acks=all, idempotence, murmur2 partitioning and a linger of 5 ms. They
+consume with CRC checks, and read each record's key, value and headers.
 
-CPU time is that of this process with all its threads, so the client's alone. The clients take turns
-in every round, a ratio is taken within a round, and the median counts. The output is a table, and a
-JSON file with every round.
+CPU time covers all threads of this process, and does not include the broker. All clients run in
+every round. Ratios are computed within a round, and their median is reported. The output is a table
+and a JSON file with all rounds.
 """

@@ -1,4 +1,4 @@
-"""Prints one table; the exit code is 1 if the SDK misses one of its goals."""
+"""Runs the client benchmark and prints a table. The exit status is 1 if the SDK misses a goal."""
 
 from __future__ import annotations
 
@@ -33,12 +33,15 @@ CONFLUENT = "confluent-kafka"
 
 
 class Way(NamedTuple):
-    """A way to produce or consume; a slow producer gets only a `share` of the records."""
+    """A client and the API through which it produces or consumes.
+
+    A slow producer sends only the fraction `share` of the records.
+    """
 
     measure: Callable[[Workload], Awaitable[float]]
     share: float = 1
     goal: float | None = None
-    """The most that it should cost, as a multiple of confluent-kafka."""
+    """The upper bound on CPU time per record, as a multiple of confluent-kafka's."""
 
 
 PRODUCERS = {
@@ -60,7 +63,7 @@ CONSUMERS = {
 
 
 class Row(NamedTuple):
-    """A line of the table. Times are in µs; `ratios` are to `baseline`, one for each round."""
+    """A row of the result table. `ratios` holds the ratio to `baseline` in each round."""
 
     what: str
     client: str
@@ -97,13 +100,13 @@ async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator
 async def cpu_rows(
     what: str, ways: Mapping[str, Way], bootstrap: str, rounds: int, *, unique_keys: bool = False
 ) -> list[Row]:
-    """CPU time per record for each way; the order of turns moves with every round."""
+    """Measure each client's CPU time per record. The order of the clients rotates every round."""
     names = list(ways)
     costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
         orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
         async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
-            # This warms the broker up, and is what the consumers read.
+            # This write warms up the broker and provides the records that the consumers read.
             await produce.confluent(Workload(bootstrap, topic, orders))
             first = number % len(names)
             for name in names[first:] + names[:first]:
@@ -116,7 +119,7 @@ async def cpu_rows(
 
 
 async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
-    """Percentiles over the sends of all rounds."""
+    """Measure the p50 and p99 send latency, over the sends of all rounds together."""
     rows: list[Row] = []
     async with (
         temporary_topic(bootstrap, 1) as topic,
@@ -144,7 +147,7 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
 
 
 async def compare(bootstrap: str, arguments: argparse.Namespace) -> list[Row]:
-    """Run everything and print it as it comes."""
+    """Run the selected parts of the benchmark and return their rows."""
     print("| what | client | µs | ratio (lowest and highest round) | goal |\n" + "|---" * 5 + "|")
     rows: list[Row] = []
     for part in arguments.only or PARTS:

@@ -1,11 +1,11 @@
-"""Consuming all partitions of a topic from its start: each client's CPU time in µs per record."""
+"""Measures each client's CPU time, in µs per record, for consuming a whole topic."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterable
 from typing import Any
 
-from aiokafka import AIOKafkaConsumer  # type: ignore[import-untyped]  # it has no types
+from aiokafka import AIOKafkaConsumer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 from confluent_kafka import Consumer as ConfluentConsumer
 from confluent_kafka import TopicPartition
 
@@ -27,13 +27,13 @@ async def _iterate(consumer: AsyncIterable[Any], count: int) -> float:
 
 
 async def async_for(load: Workload) -> float:
-    """The SDK's `async for`."""
+    """Consume with the SDK's `async for`."""
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
         return await _iterate(consumer, len(load.orders))
 
 
 async def batches(load: Workload, *, values_only: bool = False) -> float:
-    """The SDK's `batches()`; with `values_only` it does less than the others."""
+    """Consume with the SDK's `batches()`. With `values_only`, skip keys and headers."""
     count, seen = len(load.orders), 0
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
         timer = CpuTimer()
@@ -50,7 +50,7 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
 
 
 async def aiokafka(load: Workload) -> float:
-    """aiokafka's `async for`."""
+    """Consume with aiokafka's `async for`."""
     async with AIOKafkaConsumer(
         load.topic, bootstrap_servers=load.bootstrap, auto_offset_reset="earliest"
     ) as consumer:
@@ -58,9 +58,9 @@ async def aiokafka(load: Workload) -> float:
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
-    """`consume` of librdkafka's binding, which is C, 500 at a time.
+    """Consume with confluent-kafka's `consume`, 500 records per call.
 
-    With its `defaults` it checks no CRCs.
+    With `defaults`, librdkafka keeps its default of not checking CRCs.
     """
     count, seen = len(load.orders), 0
     consumer = ConfluentConsumer(
@@ -71,7 +71,8 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
             "check.crcs": not defaults,
         }
     )
-    timer = CpuTimer()  # before `assign`, from which on its threads fetch
+    # Start timing before `assign`, which makes librdkafka's threads start fetching.
+    timer = CpuTimer()
     consumer.assign([TopicPartition(load.topic, number, 0) for number in range(PARTITION_COUNT)])
     while seen < count:
         messages = consumer.consume(min(_AT_ONCE, count - seen), timeout=1.0)

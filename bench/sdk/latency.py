@@ -1,7 +1,7 @@
-"""The time from `send` to its acknowledgement, for aiokafka and the SDK.
+"""Measures the time from `send` to its acknowledgement, for aiokafka and the SDK.
 
-Both have acks=all, idempotence and no linger. They take short turns, so that whatever disturbs the
-machine or the broker meets both alike.
+Both clients use acks=all, idempotence and no linger. They alternate at short intervals, so that
+noise on the machine or the broker affects both equally.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 
-from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # it has no types
+from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 
 from minikafka_client import Producer
 
@@ -26,12 +26,12 @@ _WORK_S = 0.0003
 
 Sends = dict[str, Callable[[], Awaitable[object]]]
 Waits = dict[str, list[float]]
-"""µs for each record, by client."""
+"""The latency of each record in µs, keyed by client name."""
 
 
 @asynccontextmanager
 async def contestants(bootstrap: str, topic: str, value: bytes) -> AsyncIterator[Sends]:
-    """How each of the two sends one record, warmed up."""
+    """Start and warm up both producers, and yield a function for each that sends one record."""
     async with (
         AIOKafkaProducer(
             bootstrap_servers=bootstrap, acks="all", enable_idempotence=True
@@ -53,7 +53,7 @@ async def _timed(send: Callable[[], Awaitable[object]], waits: list[float]) -> N
 
 
 async def one_at_a_time(sends: Sends, count: int) -> Waits:
-    """On an idle loop; who sends first changes with every pair."""
+    """Time single sends on an idle event loop, alternating which client sends first."""
     waits: Waits = {name: [] for name in sends}
     for number in range(count):
         for name in sends if number % 2 else reversed(sends):
@@ -62,7 +62,11 @@ async def one_at_a_time(sends: Sends, count: int) -> Waits:
 
 
 async def on_a_busy_loop(sends: Sends, count: int) -> Waits:
-    """1,000 records a second, each from its own task, beside 0.3 ms of other work every ms."""
+    """Time sends on a busy event loop.
+
+    Each client sends 1,000 records a second, each from a separate task. Another task alternates
+    between 0.3 ms of computation and 1 ms of sleep.
+    """
     waits: Waits = {name: [] for name in sends}
     other_work = asyncio.create_task(_work())
     for _ in range(count // _RECORDS_PER_TURN):

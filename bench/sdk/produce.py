@@ -1,8 +1,8 @@
-"""Producing: each client's CPU time in µs per record, until all records are acknowledged."""
+"""Measures each client's CPU time, in µs per record, until all its records are acknowledged."""
 
 from __future__ import annotations
 
-from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # it has no types
+from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 from confluent_kafka import Producer as ConfluentProducer
 
 from bench.sdk.workload import CpuTimer, Workload
@@ -10,11 +10,11 @@ from minikafka_client import Producer
 
 _LINGER_MS = 5
 _QUEUED_AT_MOST = 40_000
-"""About the 16 MiB at which the SDK's `ready` waits."""
+"""The number of records in about 16 MiB, the buffer size at which the SDK's `ready` waits."""
 
 
 async def send(load: Workload) -> float:
-    """The SDK's `send`, with `ready` after every turn."""
+    """Produce with the SDK's `send`, awaiting `ready` after each chunk of records."""
     topic = load.topic
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(topic, b"{}")
@@ -29,7 +29,10 @@ async def send(load: Workload) -> float:
 
 
 async def send_many(load: Workload) -> float:
-    """The SDK's `send_many` with one list. It does less: all records have the same header."""
+    """Produce with one call of the SDK's `send_many`.
+
+    This is less work than the other clients do, because all records share the same header.
+    """
     keys, values, sent = zip(*load.orders, strict=True)
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(load.topic, b"{}")
@@ -39,7 +42,7 @@ async def send_many(load: Workload) -> float:
 
 
 async def aiokafka(load: Workload) -> float:
-    """`send`, awaited for its place in the buffer only."""
+    """Produce with aiokafka's `send`, waiting for buffer space but not for each acknowledgement."""
     topic = load.topic
     async with AIOKafkaProducer(
         bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=_LINGER_MS
@@ -53,9 +56,9 @@ async def aiokafka(load: Workload) -> float:
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
-    """`produce` of librdkafka's binding, which is C, without a delivery callback.
+    """Produce with confluent-kafka's `produce`, without a delivery callback.
 
-    With its `defaults` it is not idempotent and hashes keys by CRC-32.
+    With `defaults`, the producer is not idempotent and hashes keys with CRC-32.
     """
     topic = load.topic
     equal = {"enable.idempotence": True, "partitioner": "murmur2_random", "linger.ms": _LINGER_MS}

@@ -1,4 +1,4 @@
-"""What one measurement asks of a client, and how its CPU time is taken."""
+"""Generates the records that the client benchmark produces and consumes."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ _DISTINCT_VALUES = 4096
 _RECORDS_PER_TURN = 500
 
 Order = tuple[bytes, bytes, bytes]
-"""(key, value, the value of the header "sent")."""
+"""A record's key, its value, and the value of its "sent" header."""
 
 
 class Workload(NamedTuple):
-    """The records that a producer sends, or as many as a consumer reads."""
+    """The topic and the records of one measurement. A consumer reads `len(orders)` records."""
 
     bootstrap: str
     topic: str
     orders: list[Order]
 
     def turns(self) -> Iterator[list[Order]]:
-        """The records in portions, between which a producer lets its client work."""
+        """Yield the records in chunks. A producer lets its client do I/O between two chunks."""
         for start in range(0, len(self.orders), _RECORDS_PER_TURN):
             yield self.orders[start : start + _RECORDS_PER_TURN]
 
 
 def order_json(random: Random, size_bytes: float) -> bytes:
-    """A JSON document of at least this size."""
+    """Return a JSON document of at least `size_bytes` bytes."""
     text = b'{"order":%d,"items":[' % random.getrandbits(63)
     while len(text) < size_bytes:
         text += b'{"sku":"A%d","n":%d},' % (random.randrange(100_000), random.randrange(9))
@@ -39,7 +39,10 @@ def order_json(random: Random, size_bytes: float) -> bytes:
 
 
 def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
-    """Sizes are log-normal around 300 bytes. Each key is an object of its own, as in a service."""
+    """Generate records whose value sizes are log-normal, with a median of 300 bytes.
+
+    Each key is a separate `bytes` object, as it would be in a real service.
+    """
     random = Random(seed)
     sizes = [min(4000, random.lognormvariate(5.7, 0.6)) for _ in range(_DISTINCT_VALUES)]
     values = [order_json(random, size) for size in sizes]

@@ -1,5 +1,5 @@
-"""`python -m bench.storage`: many partitions, and the start after a kill, beside Apache Kafka.
+"""`python -m bench.storage` measures many partitions, and the restart after `kill -9`.
 
-Every round gets a newly started broker on empty storage. A run takes minutes, so a round is one
-of each contestant unless more are asked for.
+Most scenarios start a new broker on empty storage for every round. A run takes minutes, so the
+default is one round per contestant.
 """

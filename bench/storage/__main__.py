@@ -1,4 +1,4 @@
-"""Many partitions, and the start after a kill, beside Apache Kafka."""
+"""Compare minikafka with Apache Kafka on many partitions, and on a restart after kill -9."""
 
 import sys
 

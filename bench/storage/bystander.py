@@ -1,4 +1,4 @@
-"""Another client, in a process of its own, that notes how long it has to wait for answers."""
+"""A client in a separate process that measures how long a busy broker takes to respond."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -11,7 +11,10 @@ PAUSE_S = 0.001
 
 @contextmanager
 def bystander(ask: Callable[[], object]) -> Iterator[list[float]]:
-    """Calls `ask` every millisecond during the body; afterwards the list has each wait in ms."""
+    """Call `ask` every millisecond in a child process during the block.
+
+    After the block, the yielded list contains the duration of each call in milliseconds.
+    """
     context = get_context("fork")
     ours, theirs = context.Pipe()
     process = context.Process(target=_keep_asking, args=(ask, theirs))

@@ -1,4 +1,4 @@
-"""Many partitions: how long until the last one takes a produce, and what it is to have them."""
+"""Measures how long creating many partitions takes, and what they cost afterwards."""
 
 import statistics
 import tempfile
@@ -18,7 +18,7 @@ IDLE_S = 5.0
 
 
 class Partitions(Scenario):
-    """`count` partitions in topics of a thousand, made one topic after the other."""
+    """Creates `count` partitions in topics of 1,000 partitions, one topic at a time."""
 
     fresh = True
 
@@ -48,7 +48,8 @@ class Partitions(Scenario):
             with traffic.connect(broker) as other, bystander(other.api_versions) as waits:
                 figures = self._create(broker, peer, names)
             figures |= _wait_figures(waits)
-            # Before the produces: each log's first batch is flushed in the background afterwards.
+            # Measure idle CPU before producing, because each log's first batch is later flushed in
+            # the background.
             figures["idle_cpu"] = self._idle_cpu(broker)
             for name in names:
                 for index in range(traffic.PARTITIONS_PER_TOPIC):
@@ -76,7 +77,7 @@ class Partitions(Scenario):
         return figures
 
     def run_floor(self, directory: Path) -> Figures:
-        """A directory and two files for each partition, while a bare loop answers the bystander."""
+        """Create a directory and two files per partition, while a client probes a floor server."""
         probe = frames.produce(self.name, 100, 1, 0)
         with (
             tempfile.TemporaryDirectory(dir=directory) as scratch,
@@ -127,7 +128,7 @@ def _wait_figures(waits: list[float]) -> Figures:
 
 
 def restarted_s(broker: RunningBroker, names: list[str]) -> float:
-    """Kill the broker and start it again; seconds from exec until every partition answers."""
+    """Kill and restart the broker. Return the seconds from its start until all partitions work."""
     broker.kill()
     started = time.perf_counter()
     broker.start(traffic.TIMEOUT_S)
@@ -137,7 +138,7 @@ def restarted_s(broker: RunningBroker, names: list[str]) -> float:
 
 
 def until_answered(broker: RunningBroker, name: str, count: int) -> None:
-    """Until `count` partitions of a topic tell their log ends."""
+    """Wait until at least `count` partitions of the topic return an end offset above 0."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while True:
         try:

@@ -1,4 +1,4 @@
-"""The start after a kill -9, with a gibibyte in a thousand partitions."""
+"""Measures the restart after `kill -9` of a broker that stores 1 GB in 1,000 partitions."""
 
 import time
 
@@ -17,7 +17,10 @@ TOPIC = "filled"
 
 
 class Restart(Scenario):
-    """1,000 partitions with 1 MB each in one batch, none of it flushed before the kill."""
+    """Writes one 1 MB batch to each of 1,000 partitions, then kills and restarts the broker.
+
+    The scenario does not flush the data before the kill.
+    """
 
     name = "restart"
     fresh = True

@@ -1,4 +1,4 @@
-"""What the scenarios ask of a broker: blocking requests through minikafka's own messages."""
+"""Blocking request helpers for the storage scenarios, built on minikafka's protocol classes."""
 
 import time
 from pathlib import Path
@@ -26,7 +26,7 @@ def connect(broker: RunningBroker) -> Peer:
 
 
 def create(peer: Peer, name: str, partitions: int, replicas: int = 1) -> None:
-    """Ask for a topic; the broker may still be making it afterwards."""
+    """Send a CreateTopics request. The broker may still be creating the logs when this returns."""
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
     request = CreateTopicsRequest(topics=[topic], timeout_ms=int(TIMEOUT_S * 1000))
     (answer,) = peer.call(request, 7).topics
@@ -34,7 +34,7 @@ def create(peer: Peer, name: str, partitions: int, replicas: int = 1) -> None:
 
 
 def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
-    """Produce as soon as the partition takes it."""
+    """Produce the batch, retrying until the partition accepts it."""
     deadline = time.monotonic() + TIMEOUT_S
     while topic.produce(batch, partition=partition).error_code:
         assert time.monotonic() < deadline, f"{topic.name}-{partition} takes nothing"
@@ -42,7 +42,7 @@ def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
 
 
 def answered(peer: Peer, topic: str, partitions: int) -> int:
-    """How many partitions tell their log end by now; a ListOffsets over all of them."""
+    """Return how many partitions report an end offset above 0 in one ListOffsets request."""
     asked = [
         ListOffsetsPartition(partition_index=index, timestamp=_LATEST)
         for index in range(partitions)
@@ -55,7 +55,7 @@ def answered(peer: Peer, topic: str, partitions: int) -> int:
 
 
 def metadata(peer: Peer, name: str) -> Any:
-    """Metadata of one topic."""
+    """Return the broker's Metadata response for one topic."""
     return peer.call(MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 9)
 
 

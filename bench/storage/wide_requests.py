@@ -1,4 +1,4 @@
-"""Requests that name thousands of partitions: what they cost, and how long others wait."""
+"""Measures requests that cover thousands of partitions, and how long they delay other clients."""
 
 import select
 import statistics
@@ -19,11 +19,17 @@ TOPICS = 10
 REQUESTS = 1000
 TURNS = 2
 OTHER_VERSIONS = range(3, 12)
-"""Of Metadata; more than minikafka keeps encoded, so that each costs what the first one does."""
+"""The Metadata versions to cycle through.
+
+minikafka caches encoded responses for fewer versions than these, so every request misses the cache.
+"""
 
 
 class WideRequests(Scenario):
-    """Ten topics of 1,000 partitions. Answers are received, not decoded."""
+    """Sends Fetch and Metadata requests to a broker with ten topics of 1,000 partitions.
+
+    The client receives the responses without decoding them.
+    """
 
     name = "wide-requests"
     figures = (
@@ -37,7 +43,7 @@ class WideRequests(Scenario):
     )
 
     def __init__(self) -> None:
-        # Sizes of (request, answer) in the last round, for the floor.
+        # The floor server needs the request and response sizes of the last round.
         self._fetch_bytes = self._metadata_bytes = 0, 0
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -80,19 +86,22 @@ class WideRequests(Scenario):
 
 
 def _fetch(topic: Topic, turn: int) -> FetchRequest:
-    """One partition has records left and another offset each turn; librdkafka rotates the order."""
+    """Build a Fetch request for all partitions of the topic, of which only one has new records.
+
+    `turn` changes that partition's offset and rotates the partition order, as librdkafka does.
+    """
     indexes = range(traffic.PARTITIONS_PER_TOPIC)
     offsets = dict.fromkeys([*indexes[turn:], *indexes[:turn]], 1) | {500: turn}
     return fetch_request(topic.fetch_topic(offsets, 16), isolation_level=1)
 
 
 def _sizes(peer: Peer, frame: bytes) -> tuple[int, int]:
-    """Of a request and its answer, each with its size prefix."""
+    """Return the sizes of a request and its response, including their size prefixes."""
     return len(frame), 4 + len(peer.ask(frame).data)
 
 
 def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[bytes]) -> float:
-    """What one request costs the server, when these come in turn."""
+    """Send the frames in rotation, and return the server's CPU time per request in milliseconds."""
     with measured(server) as watch:
         for number in range(REQUESTS):
             peer.ask(frames[number % len(frames)])
@@ -102,7 +111,11 @@ def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[by
 def _waits_ms(
     peer: Peer, frames: Sequence[bytes], ask_another: Callable[[], object]
 ) -> tuple[float, float]:
-    """The median wait for these requests, and the longest for the others meanwhile."""
+    """Send the frames one at a time, while calling `ask_another` repeatedly.
+
+    Return the median latency of the frames and the longest duration of `ask_another`, in
+    milliseconds.
+    """
     own_s, others_s = [], []
     for frame in frames:
         started = time.perf_counter()
@@ -113,6 +126,6 @@ def _waits_ms(
             others_s.append(time.perf_counter() - asked)
             if select.select([peer.socket], [], [], 0.001)[0]:
                 break
-        peer.ask(b"")  # only receives
+        peer.ask(b"")  # This sends nothing and only receives the response.
         own_s.append(time.perf_counter() - started)
     return statistics.median(own_s) * 1000, max(others_s) * 1000

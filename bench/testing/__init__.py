@@ -1,1 +1,1 @@
-"""What a pytest run waits for, with the test kit and with Apache Kafka."""
+"""Measures the time that broker fixtures add to a pytest run, for the test kit and Apache Kafka."""

@@ -1,4 +1,4 @@
-"""`python -m bench.testing`: each figure from fresh pytest processes, in about two minutes."""
+"""Time the test kit's fixtures in fresh pytest processes. This takes one to two minutes."""
 
 import argparse
 import json
@@ -29,7 +29,7 @@ _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONT
 
 
 def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
-    """(start, stop) in seconds by phase, in the order of the tests."""
+    """Run pytest and return the (start, stop) times of each phase in seconds, in test order."""
     with tempfile.TemporaryDirectory() as scratch:
         command = [sys.executable, "-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}"]
         command += [f"--basetemp={scratch}", "-p", "bench.testing.stopwatch", "-p", plugin]
@@ -48,7 +48,7 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
 
 
 def _measure(plugin: str) -> list[float]:
-    """The figures of `_GOALS_MS`, in seconds."""
+    """Return the duration in seconds of each entry of `_GOALS_MS`."""
     one = _run(plugin, "suite.py")
     bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
     return [
@@ -62,7 +62,7 @@ def _measure(plugin: str) -> list[float]:
 
 
 def _floor_s() -> float:
-    """The start of an interpreter that imports the broker's dependencies and nothing of ours."""
+    """Time the startup of an interpreter that imports only the broker's dependencies."""
     program = f"""import gc, os, sys; gc.disable(); sys.path += {sys.path!r}
 import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     began_s = time.perf_counter()

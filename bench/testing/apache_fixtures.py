@@ -1,4 +1,7 @@
-"""A pytest plugin with `kafka` and `kafka_cluster` on Apache Kafka, with the kit's settings."""
+"""A pytest plugin that provides the `kafka` and `kafka_cluster` fixtures with Apache Kafka.
+
+The brokers use the same settings as the test kit's brokers.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""A pytest plugin that prints, as JSON, when each phase of each test began and ended."""
+"""A pytest plugin that prints the start and end time of each test phase as JSON."""
 
 import json
 import time
@@ -8,7 +8,7 @@ import pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collectstart(collector: pytest.Collector) -> None:
-    """The kit begins to load its broker at this moment, so the clock starts here."""
+    """Print the time at which a test module is collected, when the kit starts loading a broker."""
     if isinstance(collector, pytest.Module):
         _say("collected", time.time(), time.time())
 

@@ -1,4 +1,4 @@
-"""The tests that are timed. They use only `bootstrap`, so they run on either broker."""
+"""The tests that the benchmark times. They use only `bootstrap`, so they run on either broker."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""What the installed package costs a pytest run that uses none of its fixtures."""
+"""Measures the overhead of the installed package on a pytest run that uses none of its fixtures."""
 
 import json
 import subprocess
@@ -8,7 +8,8 @@ from pathlib import Path
 from statistics import median
 
 _ROUNDS = 100
-# Forked after `import pytest`: the runs are short enough to meet the machine at one speed.
+# Each run is forked after `import pytest`. That keeps the runs so short that the speed of the
+# machine hardly changes between them.
 _TIMED_RUNS = """
 import os, pytest, sys
 
@@ -28,7 +29,7 @@ print([[run_s([]), run_s(ours, "-pno:minikafka"), run_s(ours)] for _ in rounds])
 
 
 def measure(root: Path) -> tuple[float, float]:
-    """CPU time in ms: (all that is added, the part that stays with the plugin disabled)."""
+    """Return the added CPU time in milliseconds, with the plugin enabled and with it disabled."""
     with tempfile.TemporaryDirectory() as project:
         Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
         install = [sys.executable, "-m", "pip", "install", "-qq", "--target"]

@@ -1,4 +1,4 @@
-"""Tests in a file that imports no client, so that nothing else happens while the broker loads."""
+"""Timed tests that import no client, so that no import runs while the broker is loading."""
 
 import socket
 import struct
@@ -8,7 +8,7 @@ _API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, -1)
 
 
 def ask_each(bootstrap: str) -> None:
-    """Return when every broker has answered a request."""
+    """Send an ApiVersions request to each broker and wait for its response."""
     for address in bootstrap.split(","):
         host, port = address.split(":")
         with socket.socket() as connection:

@@ -1,5 +1,6 @@
-"""Experiments that answer questions about Kafka with measurements: `minikafka bench`.
+"""The experiments of `minikafka bench`, which answer questions about Kafka with measurements.
 
-`questions` has one module for each, `lab` the clusters and loads that they use. `runner` turns an
-experiment into a stored result, and `report` turns results into pages.
+`questions` has one module per experiment. `lab` provides the clusters, loads and meters that they
+use. `runner` runs experiments and stores their results, and `report` renders stored results as
+pages.
 """

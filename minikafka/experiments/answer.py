@@ -1,4 +1,4 @@
-"""What an experiment concludes from its tables: text, pictures, and claims that can fail."""
+"""The conclusion of an experiment: its text, its charts, and claims that the results can refute."""
 
 import math
 from collections.abc import Sequence
@@ -9,7 +9,11 @@ from minikafka.experiments.table import Figure, Table
 
 @dataclass(frozen=True)
 class Claim:
-    """A statement of the answer, with a figure and its bounds, or with whether it was observed."""
+    """A statement in an answer, together with the measurement that checks it.
+
+    `figure` is either a number that must lie within the inclusive bounds, or a boolean that must be
+    true.
+    """
 
     statement: str
     figure: float | bool
@@ -18,7 +22,7 @@ class Claim:
 
     @property
     def holds(self) -> bool | None:
-        """None if the figure was not measured."""
+        """Whether the measurement supports the claim, or None if the figure was not measured."""
         if isinstance(self.figure, bool):
             return self.figure
         return None if math.isnan(self.figure) else self.at_least <= self.figure <= self.at_most
@@ -39,7 +43,10 @@ class Claim:
 
 @dataclass(frozen=True)
 class Bars:
-    """Horizontal bars of column `value`: a group for each `category`, a color for each `series`."""
+    """A horizontal bar chart of the column `value`.
+
+    Bars are grouped by the column `category` and colored by the column `series`.
+    """
 
     title: str
     table: Table
@@ -50,7 +57,7 @@ class Bars:
 
 @dataclass(frozen=True)
 class Lines:
-    """Column `value` over column `x`, with a line for each `series`."""
+    """A line chart of the column `value` against the column `x`, with one line per `series`."""
 
     title: str
     table: Table
@@ -63,7 +70,10 @@ class Lines:
 
 @dataclass(frozen=True)
 class Messages:
-    """A sequence diagram of a table with the columns `TRANSCRIPT`; a note has no receiver."""
+    """A sequence diagram, drawn from a table with the `TRANSCRIPT` columns.
+
+    A row without a receiver is drawn as a note.
+    """
 
     title: str
     table: Table
@@ -76,19 +86,22 @@ Chart = Bars | Lines | Messages
 
 @dataclass(frozen=True)
 class Answer:
-    """Texts may have `code` in backticks; their line breaks and indentation mean nothing."""
+    """The answer to an experiment's question.
+
+    The texts may contain `code` in backticks. Their line breaks and indentation are ignored.
+    """
 
     summary: str
     finding: str
-    """The first paragraph: what the figures show."""
+    """The first paragraph, which describes the results."""
     advice: str
-    """The second paragraph: what follows from it."""
+    """The second paragraph, which draws conclusions and gives recommendations."""
     charts: Sequence[Chart]
     claims: Sequence[Claim]
     example: str = ""
-    """Python source that the answer refers to."""
+    """Python source code that is shown below the answer."""
 
     @property
     def refuted(self) -> list[Claim]:
-        """The claims that the figures contradict."""
+        """The claims that the measurements contradict."""
         return [claim for claim in self.claims if claim.holds is False]

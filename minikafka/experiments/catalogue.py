@@ -1,4 +1,4 @@
-"""All experiments, in the order in which reports show them."""
+"""The list of all experiments, in the order in which reports show them."""
 
 from collections.abc import Sequence
 from typing import Final

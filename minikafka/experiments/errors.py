@@ -1,12 +1,12 @@
-"""The errors of experiments."""
+"""The exception that experiments and reports raise."""
 
 from minikafka.extras import install_hint
 
 
 class ExperimentError(Exception):
-    """An experiment or a report cannot be completed; the message says why."""
+    """An experiment or a report cannot be completed."""
 
 
 def missing_extra(package: str) -> ExperimentError:
-    """The error for a package of the `bench` extra that is not installed."""
+    """Return an error that explains how to install a missing package of the `bench` extra."""
     return ExperimentError(f"{package} is not installed; it comes with {install_hint('bench')}")

@@ -1,4 +1,4 @@
-"""An experiment: a question, measurements that yield tables, and a function that reads them."""
+"""The classes that define an experiment and its measurements."""
 
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,7 +11,11 @@ from minikafka.experiments.table import Row
 
 @dataclass(frozen=True)
 class Options:
-    """How to run. `bootstrap` names an existing cluster, `client_options` are the SDK's for it."""
+    """The options of an experiment run.
+
+    `bootstrap` is the address of an existing cluster to measure, and `client_options` are the SDK
+    options for connecting to that cluster.
+    """
 
     full: bool = False
     bootstrap: str | None = None
@@ -19,12 +23,15 @@ class Options:
 
     @property
     def scale(self) -> int:
-        """By how much loads are longer than in the quick form."""
+        """The factor by which loads are longer than in a quick run."""
         return 4 if self.full else 1
 
 
 class Venue(Enum):
-    """Where a measurement runs. Only ANY_CLUSTER moves to a cluster that is given by address."""
+    """The environment in which a measurement runs. The value is its description in reports.
+
+    Only `ANY_CLUSTER` measurements use the cluster given with `--bootstrap-server`.
+    """
 
     ANY_CLUSTER = "Measured in real time, with broker processes and the SDK on one machine."
     THIS_MACHINE = "Measured in real time, between processes on one machine."
@@ -37,21 +44,24 @@ class Venue(Enum):
 
 @dataclass(frozen=True)
 class Measurement:
-    """One table. `measure` yields its rows; the docstring of `measure` is printed as the method."""
+    """A measurement that produces one table.
+
+    `measure` yields the rows, and reports print its docstring as the description of the method.
+    """
 
     measure: Callable[[Options], Iterator[Row] | AsyncIterator[Row]]
     venue: Venue
     columns: Mapping[str, str]
     noisy: bool = False
-    """Whether to repeat it and report medians."""
+    """Whether to run the measurement several times and report the medians."""
 
     @property
     def name(self) -> str:
-        """The key of its rows in a result."""
+        """The key under which a result stores this measurement's rows."""
         return self.measure.__name__
 
     def round_count(self, full: bool) -> int:
-        """How often it runs."""
+        """Return how many times the measurement runs."""
         if not self.noisy:
             return 1
         return 5 if full else 3
@@ -60,13 +70,20 @@ class Measurement:
 def measurement(
     venue: Venue, columns: Mapping[str, str], *, noisy: bool = False
 ) -> Callable[[Callable[[Options], Iterator[Row] | AsyncIterator[Row]]], Measurement]:
-    """Declare a generator of rows as a measurement with these column headings."""
+    """Return a decorator that turns a generator of rows into a `Measurement`.
+
+    `columns` maps the keys of the rows to their column headings.
+    """
     return lambda measure: Measurement(measure, venue, columns, noisy)
 
 
 @dataclass(frozen=True)
 class Experiment:
-    """`explain` takes one Table for each measurement. Durations are for two idle cores."""
+    """A question about Kafka, and the measurements that answer it.
+
+    `explain` receives one `Table` per measurement and returns the `Answer`. `quick_s` and `full_s`
+    are estimated durations on two idle cores.
+    """
 
     name: str
     question: str
@@ -78,9 +95,9 @@ class Experiment:
 
     @property
     def runs_on_any_cluster(self) -> bool:
-        """Whether a part of it can measure a cluster that is given by address."""
+        """Whether at least one measurement can run on an existing cluster."""
         return any(each.venue is Venue.ANY_CLUSTER for each in self.measurements)
 
     def duration_s(self, full: bool) -> int:
-        """The estimate for one form."""
+        """Return the estimated duration of a full or a quick run."""
         return self.full_s if full else self.quick_s

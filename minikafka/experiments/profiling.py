@@ -1,4 +1,4 @@
-"""Flame graphs of a broker under a named load, sampled by py-spy."""
+"""Profiles brokers under a predefined load with py-spy, and draws a flame graph."""
 
 import asyncio
 import shutil
@@ -27,7 +27,7 @@ _BOUNDED_LOG: Final = {
 
 
 class Load(NamedTuple):
-    """`step` is repeated on a topic for as long as the profiler samples."""
+    """A load to profile. `step` is called repeatedly while the profiler is sampling."""
 
     description: str
     step: Callable[[Target, str], Awaitable[object]]
@@ -61,15 +61,19 @@ LOADS: Final[Mapping[str, Load]] = {
 
 
 async def profile(load: Load, duration_s: int) -> str:
-    """A flame graph as SVG, with one tower for each broker. Raises ExperimentError."""
+    """Profile the brokers under `load`, and return an SVG flame graph with one root per broker.
+
+    Raises `ExperimentError` if py-spy is missing or records nothing, or if the system is not Linux.
+    """
     py_spy = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
     if py_spy is None:
         raise missing_extra("py-spy")
     if sys.platform != "linux":
         raise ExperimentError("profiling needs Linux")
     with NamedTemporaryFile("r", encoding="utf-8") as samples:
-        # py-spy starts the brokers, because attaching to a running process usually takes root.
-        # If it paused them for each sample, their idle threads would wake up and be counted.
+        # py-spy starts the brokers, because attaching to a running process usually requires root.
+        # It must not pause them for each sample, or their idle threads would wake up and be
+        # counted.
         sampler = [py_spy, "record", "--subprocesses", "--nonblocking", "--function", "--rate=250"]
         sampler += ["--format=raw", f"--output={samples.name}", "--"]
         async with (

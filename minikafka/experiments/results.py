@@ -1,4 +1,4 @@
-"""The result of running an experiment, and its JSON file. Reports are made from these alone."""
+"""Saves and loads experiment results as JSON. Reports are generated from these results alone."""
 
 import json
 import math
@@ -14,7 +14,7 @@ from minikafka.experiments.table import Cell, Row, Table
 
 @dataclass(frozen=True)
 class Run:
-    """When, where and how an experiment ran."""
+    """The date, machine and options of an experiment run."""
 
     date: str
     machine: str
@@ -23,27 +23,27 @@ class Run:
     bootstrap: str | None
     duration_s: float
     other_load_cores: float | None
-    """The average CPU use of all other programs meanwhile; None where that is unknown."""
+    """The average number of cores that other programs used during the run, or None if unknown."""
 
 
 @dataclass(frozen=True)
 class Result:
-    """`rows` are by name of the measurement."""
+    """The result of one experiment run. `rows` is keyed by measurement name."""
 
     experiment: Experiment
     run: Run
     rows: Mapping[str, Sequence[Row]]
 
     def tables(self) -> list[Table]:
-        """One for each measurement."""
+        """Return one table for each measurement."""
         return [Table(each.columns, self.rows[each.name]) for each in self.experiment.measurements]
 
     def answer(self) -> Answer:
-        """The experiment's answer with the figures of this run."""
+        """Build the experiment's answer from the figures of this run."""
         return self.experiment.explain(*self.tables())
 
     def save(self, directory: Path) -> None:
-        """Write NAME.json, replacing the experiment's previous result."""
+        """Write the result to `<experiment name>.json`, replacing an earlier result."""
         rows = {
             name: [{key: _to_json(cell) for key, cell in row.items()} for row in table]
             for name, table in self.rows.items()
@@ -56,7 +56,10 @@ class Result:
 
 
 def load_results(experiments: Sequence[Experiment], directory: Path) -> list[Result]:
-    """The results that `directory` has. Raises ExperimentError for a damaged or outdated file."""
+    """Load the results that are stored in `directory`.
+
+    Raises `ExperimentError` if a file is damaged or has an incompatible format.
+    """
     paths = [(each, directory / f"{each.name}.json") for each in experiments]
     return [_load(experiment, path) for experiment, path in paths if path.exists()]
 

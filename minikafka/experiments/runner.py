@@ -1,4 +1,4 @@
-"""Runs experiments one after another, shows their progress and stores their results."""
+"""Runs experiments in sequence, shows their progress and stores their results."""
 
 import asyncio
 import logging
@@ -22,12 +22,12 @@ from minikafka_client import ClientError
 
 
 def duration_text(seconds: float) -> str:
-    """An estimate in seconds or minutes."""
+    """Format an estimated duration in whole seconds or minutes."""
     return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"
 
 
 def describe_plan(experiments: Sequence[Experiment], options: Options) -> str:
-    """What `run_all` will do and how long that takes."""
+    """Return a message that lists the experiments to run and estimates their duration."""
     total = duration_text(sum(each.duration_s(options.full) for each in experiments))
     form = "full" if options.full else "quick"
     plan = f"Experiments, {form} form, about {total}: {', '.join(e.name for e in experiments)}."
@@ -42,7 +42,10 @@ def describe_plan(experiments: Sequence[Experiment], options: Options) -> str:
 def run_all(
     experiments: Sequence[Experiment], options: Options, directory: Path, progress: TextIO
 ) -> list[Result]:
-    """Run and store each experiment. One that fails is reported to `progress` and left out."""
+    """Run each experiment and store its result in `directory`.
+
+    A failed experiment is reported to `progress` and omitted from the returned list.
+    """
 
     def show(text: str) -> None:
         progress.write(text)
@@ -71,11 +74,14 @@ def run_all(
 
 
 def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[], None]) -> Result:
-    """Take all its measurements. Raises ExperimentError, or the error of a client or cluster."""
+    """Run all measurements of an experiment, calling `on_row` after each row.
+
+    Raises `ExperimentError`, or the exception of a client or cluster that failed.
+    """
     started_s, other_load = now_s(), OtherLoad()
     rows = {}
     for each in experiment.measurements:
-        # Of a cluster that is given by address, the clients' warnings are news.
+        # Keep the clients' warnings for an existing cluster, where no faults are injected.
         is_given = options.bootstrap is not None and each.venue is Venue.ANY_CLUSTER
         with nullcontext() if is_given else _without_logging():
             rounds = [_round(each, options, on_row) for _ in range(each.round_count(options.full))]
@@ -94,13 +100,14 @@ def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[]
 
 @contextmanager
 def interrupt_on_termination() -> Iterator[None]:
-    """Treat SIGTERM and SIGHUP as Ctrl-C, so that brokers are stopped and topics deleted."""
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that brokers are stopped and topics are deleted."""
 
     def interrupt(*_: object) -> None:
         signal.raise_signal(signal.SIGINT)
 
     with ExitStack() as restore:
-        # A shell's background job ignores SIGINT; an ignored SIGHUP is the wish of nohup.
+        # A shell starts background jobs with SIGINT ignored, so restore its default handler. Leave
+        # an ignored SIGHUP alone, because that is how nohup works.
         handlers: dict[int, Callable[..., None]] = {
             signal.SIGINT: signal.default_int_handler,
             signal.SIGTERM: interrupt,
@@ -128,7 +135,7 @@ def _round(measurement: Measurement, options: Options, on_row: Callable[[], None
 
 @contextmanager
 def _without_logging() -> Iterator[None]:
-    """Brokers and clients warn of the faults that experiments inject on purpose."""
+    """Suppress log warnings, which brokers and clients emit for deliberately injected faults."""
     before = logging.root.manager.disable
     logging.disable(logging.WARNING)
     try:

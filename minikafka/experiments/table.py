@@ -1,4 +1,7 @@
-"""Measured figures. NaN stands for one that a run could not measure, such as a remote CPU."""
+"""Tables of measured values.
+
+NaN represents a value that a run could not measure, such as the CPU time of a remote broker.
+"""
 
 import math
 import statistics
@@ -10,7 +13,7 @@ Row = Mapping[str, Cell]
 
 
 class Figure(float):
-    """A number that formats itself for reading: 12,345 or 12.3 or 0.12."""
+    """A number that is rounded for display when formatted, for example 12,345, 12.3 or 0.12."""
 
     def __format__(self, spec: str) -> str:
         if math.isnan(self):
@@ -24,17 +27,17 @@ class Figure(float):
 
 
 def ratio(numerator: float, denominator: float) -> Figure:
-    """The quotient; not measured if the denominator is zero."""
+    """Return the quotient, or NaN if the denominator is zero."""
     return Figure(numerator / denominator if denominator else math.nan)
 
 
 def cell_text(cell: Cell) -> str:
-    """A cell as tables and pictures show it."""
+    """Format a cell for display in a table or chart."""
     return cell if isinstance(cell, str) else f"{Figure(cell)}"
 
 
 class Figures:
-    """The numbers of one row, as attributes named after its columns."""
+    """A view of a row that exposes each number as an attribute named after its column."""
 
     def __init__(self, row: Row) -> None:
         self._row = row
@@ -45,36 +48,40 @@ class Figures:
 
 @dataclass(frozen=True)
 class Table:
-    """`columns` maps the keys of the rows to headings with units; the varied settings are first."""
+    """A table of measurements.
+
+    `columns` maps the keys of the rows to headings with units. The columns of the varied settings
+    come first.
+    """
 
     columns: Mapping[str, str]
     rows: Sequence[Row]
 
     def where(self, **cells: Cell) -> "Table":
-        """The rows that have these cells."""
+        """Return a table of the rows that have the given value in each given column."""
         return Table(self.columns, [row for row in self.rows if cells.items() <= row.items()])
 
     def row(self, *settings: Cell) -> Figures:
-        """The first row that begins with these cells; all NaN if the run had no such row."""
+        """Return the first row whose leading cells equal `settings`, or else a row of NaN."""
         found = self.where(**dict(zip(self.columns, settings, strict=False))).rows
         return Figures(found[0] if found else dict.fromkeys(self.columns, math.nan))
 
     def distinct(self, column: str) -> list[Cell]:
-        """The different cells of a column, in order of appearance."""
+        """Return the distinct values of a column, in order of first appearance."""
         return list(dict.fromkeys(row[column] for row in self.rows))
 
     def is_numeric(self, column: str) -> bool:
-        """Whether a column has no text."""
+        """Return whether a column contains only numbers."""
         return not any(isinstance(row[column], str) for row in self.rows)
 
     def largest(self, column: str) -> Figure:
-        """The maximum of the measured figures in a column."""
+        """Return the maximum of a column, ignoring NaN."""
         figures = (float(row[column]) for row in self.rows)
         return Figure(max((each for each in figures if not math.isnan(each)), default=math.nan))
 
 
 def median_rows(rounds: Sequence[Sequence[Row]]) -> list[Row]:
-    """Merge rounds of the same rows into one, with the median of each number."""
+    """Merge the rows of several rounds, using the median of each numeric cell."""
     return [
         {
             key: cell if isinstance(cell, str) else statistics.median(float(r[key]) for r in same)

@@ -1,4 +1,4 @@
-"""The benchmark's table keeps a promise only where the rounds bear it out."""
+"""Tests the ratios and goals in the benchmark's table, the order of rounds, and JVM warm-up."""
 
 from types import SimpleNamespace
 
@@ -14,10 +14,10 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
 @pytest.mark.parametrize(
     ("own", "other", "floor", "ratio", "promise"),
     [
-        # The machine changes its speed within the second round, which misleads plain medians.
+        # The machine slows down during the second round, so a ratio of medians would be wrong.
         ([4, 8, 8], [10, 10, 20], [], "0.4", "ok"),
         ([6, 6, 12], [10, 20, 20], [], "0.6", "MISSED"),
-        # Being near the floor excuses nothing.
+        # A result close to the floor still misses its goal.
         ([11, 22, 22], [20, 40, 40], [10, 20, 20], "0.55", "MISSED"),
         ([1, 1, 1], [0, 0, 0], [], "–", "?"),
     ],

@@ -1,4 +1,4 @@
-"""The benchmark's everyday loads: which are chosen, who runs them, and how records are counted."""
+"""Tests how the benchmark selects and runs the everyday loads, and how it counts their records."""
 
 from pathlib import Path
 
@@ -87,7 +87,7 @@ def test_a_jvm_that_still_compiles_is_pointed_out():
 
 
 class Located(Load):
-    """It also notes the directory from which each broker imports minikafka."""
+    """A load that also records the directory from which each broker imports minikafka."""
 
     def finish(self, cluster):
         self.places.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())

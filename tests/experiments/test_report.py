@@ -1,4 +1,4 @@
-"""Reports say what the stored figures say, also when those contradict the answer."""
+"""Tests that reports reflect the stored results, even if those results contradict the answer."""
 
 import math
 import re

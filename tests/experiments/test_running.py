@@ -1,4 +1,4 @@
-"""`minikafka bench run` with the cheapest experiments; `make answers` runs all of them."""
+"""Tests `minikafka bench run` with the fastest experiments. `make answers` runs all of them."""
 
 import asyncio
 import io
@@ -52,7 +52,8 @@ def test_a_cluster_given_by_address_is_left_as_it_was(
         assert main([*words, "--strict"]) == 0
         printed = capsys.readouterr()
         assert f"--bootstrap-server {kafka.bootstrap}" in printed.out
-        assert "INVALID_RECORD" not in printed.err + caplog.text  # the refusal that it provokes
+        # The experiment provokes this error on purpose, so it must not be logged.
+        assert "INVALID_RECORD" not in printed.err + caplog.text
         assert list(kafka.topics()) == ["minikafka-bench-of-a-colleague"]
 
 
@@ -62,7 +63,8 @@ async def test_records_that_fail_unawaited_are_one_error(caplog: pytest.LogCaptu
             open_target(Options(bootstrap=kafka.bootstrap)) as target,
             target.topic(8) as topic,
         ):
-            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012  # it comes at the end of the block
+            # The error is raised when the inner block exits.
+            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012
                 async with target.producer() as producer:
                     for partition in range(8):
                         producer.post(topic, b"value", partition=partition)

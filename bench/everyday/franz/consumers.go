@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	// As in the Java client and librdkafka.
+	// This is the default of the Java client and of librdkafka.
 	fetchMaxWait = 500 * time.Millisecond
-	// Both are shorter than by default, so that a group forms quickly and commits within a round.
+	// Both are below the defaults, so that a group forms quickly and commits within a round.
 	heartbeatInterval = 500 * time.Millisecond
 	commitInterval    = 2 * time.Second
-	// For the fetch connections and sessions to be opened after the last assignment.
+	// Consumers need this time after the last assignment to open fetch connections and sessions.
 	settlingTime = 200 * time.Millisecond
 )
 
 type offsets = map[string]map[int32]kgo.Offset
 
-// consumers are a new group for each topic.
+// consumers holds the consumers of one round, which form a new group for each topic.
 type consumers struct {
 	work    plan
 	clients []*kgo.Client
 	polling sync.WaitGroup
-	// owned has the number of partitions of each consumer.
+	// owned is the number of partitions assigned to each consumer.
 	owned []atomic.Int64
-	// assignedAt is when the last assignment came, in nanoseconds of Unix time.
+	// assignedAt is the Unix time of the latest assignment, in nanoseconds.
 	assignedAt atomic.Int64
 }
 
@@ -45,7 +45,7 @@ func startConsumers(work plan, book *ledger) *consumers {
 			index,
 			kgo.ConsumeTopics(topic),
 			kgo.ConsumerGroup(fmt.Sprintf("%s-%d", topic, round)),
-			// An eager balancer settles in one rebalance, the cooperative one in two.
+			// An eager assignor needs one rebalance, whereas the cooperative assignor needs two.
 			kgo.Balancers(kgo.RangeBalancer()),
 			kgo.FetchMaxWait(fetchMaxWait),
 			kgo.HeartbeatInterval(heartbeatInterval),
@@ -64,7 +64,7 @@ func startConsumers(work plan, book *ledger) *consumers {
 	return all
 }
 
-// skipEarlierRounds sets the partitions without a committed offset to where this round begins.
+// skipEarlierRounds starts partitions that have no committed offset at this round's first record.
 func skipEarlierRounds(assigned map[int32]kgo.Offset, endOffsets []int64) {
 	for partition, offset := range assigned {
 		if offset.EpochOffset().Offset < 0 {
@@ -79,7 +79,7 @@ func poll(client *kgo.Client, book *ledger) {
 		if fetches.IsClientClosed() {
 			return
 		}
-		// The client tries again; if records are lost by it, the ledger tells.
+		// The client retries after an error. If records are lost, the ledger detects that.
 		fetches.EachError(func(topic string, partition int32, err error) {
 			log.Printf("fetching %s-%d: %v", topic, partition, err)
 		})
@@ -106,7 +106,8 @@ func (c *consumers) settled() bool {
 	return unowned == 0 && time.Since(time.Unix(0, c.assignedAt.Load())) > settlingTime
 }
 
-// close commits first: else a partition of one who leaves would be read again by one who stays.
+// close commits all offsets before closing any consumer. Otherwise a remaining consumer would
+// take over the partitions of a closed consumer and read their records again.
 func (c *consumers) close() {
 	var committing sync.WaitGroup
 	for _, client := range c.clients {

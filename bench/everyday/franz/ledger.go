@@ -10,25 +10,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A record's header holds its number and when it was sent, in eight bytes each.
+// A record's header holds its sequence number and its send time, in eight bytes each.
 const stampBytes = 16
 
-// outcome is what became of the records of a round.
+// outcome holds the record counts and latencies of a round.
 type outcome struct {
 	Acknowledged int64 `json:"acknowledged"`
-	// Measured is how many of them were acknowledged after "begin".
+	// Measured is the number of records that were acknowledged after "begin".
 	Measured int64 `json:"measured"`
-	// Unread were acknowledged and never read. Surplus were read again, or never sent.
+	// Unread counts records that were acknowledged but never read. Surplus counts records that
+	// were read twice, or read but never sent.
 	Unread  int64   `json:"unread"`
 	Surplus int64   `json:"surplus"`
 	P50Ms   float64 `json:"p50_ms"`
 	P99Ms   float64 `json:"p99_ms"`
 }
 
-// journey is of one record; its moments count from the ledger's origin.
-type journey struct{ sent, read time.Duration }
+// timing holds the times at which a record was sent and read, relative to the ledger's origin.
+type timing struct{ sent, read time.Duration }
 
-// ledger numbers the records that are sent and ticks off those that are read.
+// ledger numbers the records that are sent and tracks which of them have been read.
 type ledger struct {
 	origin       time.Time
 	hasReaders   bool
@@ -39,16 +40,16 @@ type ledger struct {
 	acknowledgedBefore int64
 
 	mutex sync.Mutex
-	// journeys has the records that were read, by their numbers.
-	journeys map[uint64]journey
+	// timings holds the records that were read, keyed by sequence number.
+	timings map[uint64]timing
 	surplus  int64
 }
 
 func newLedger(hasReaders bool) *ledger {
-	return &ledger{origin: time.Now(), hasReaders: hasReaders, journeys: map[uint64]journey{}}
+	return &ledger{origin: time.Now(), hasReaders: hasReaders, timings: map[uint64]timing{}}
 }
 
-// stamp is the header's value for a record that is sent now.
+// stamp returns the header value for a record that is about to be sent.
 func (l *ledger) stamp() []byte {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, stampBytes), l.sent.Add(1))
 	return binary.BigEndian.AppendUint64(value, uint64(time.Since(l.origin)))
@@ -70,32 +71,32 @@ func (l *ledger) read(records []*kgo.Record) {
 		}
 		stamp := record.Headers[0].Value
 		number := binary.BigEndian.Uint64(stamp)
-		if _, again := l.journeys[number]; again || number == 0 || number > l.sent.Load() {
+		if _, again := l.timings[number]; again || number == 0 || number > l.sent.Load() {
 			l.surplus++
 			continue
 		}
-		l.journeys[number] = journey{time.Duration(binary.BigEndian.Uint64(stamp[8:])), now}
+		l.timings[number] = timing{time.Duration(binary.BigEndian.Uint64(stamp[8:])), now}
 	}
 }
 
-// unread is for after the last acknowledgement, when every record sent is an acknowledged one.
+// unread returns the number of records not read yet. Call it after the last acknowledgement.
 func (l *ledger) unread() int64 {
 	if !l.hasReaders {
 		return 0
 	}
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	return l.acknowledged.Load() - int64(len(l.journeys))
+	return l.acknowledged.Load() - int64(len(l.timings))
 }
 
 func (l *ledger) allRead() bool { return l.unread() == 0 }
 
-// outcome is for when all clients are closed.
+// outcome summarizes the round. Call it after all clients are closed.
 func (l *ledger) outcome(timeFirstRecords bool) outcome {
 	result := outcome{Acknowledged: l.acknowledged.Load(), Unread: l.unread(), Surplus: l.surplus}
 	result.Measured = result.Acknowledged - l.acknowledgedBefore
 	var latenciesMs []float64
-	for _, each := range l.journeys {
+	for _, each := range l.timings {
 		if timeFirstRecords || each.sent >= l.began {
 			latenciesMs = append(latenciesMs, (each.read-each.sent).Seconds()*1000)
 		}

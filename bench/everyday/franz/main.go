@@ -1,8 +1,8 @@
-// Command franz makes one round of an everyday load with franz-go.
+// Command franz runs one round of an everyday load with franz-go.
 //
 // Its only argument is a plan as JSON. It prints "begin" once all clients are connected, "end" once
 // the last record is acknowledged and read, and then an outcome as one line of JSON. The benchmark
-// reads the brokers' CPU clocks at the first two lines and judges the third.
+// reads the brokers' CPU clocks at the first two lines, and checks the counts in the third.
 package main
 
 import (
@@ -20,26 +20,26 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
-// How long anything may take that should take a moment: joining, connecting, the last records.
-const patience = 60 * time.Second
+// timeout limits the waits for joining a group, for connecting, and for the last records.
+const timeout = 60 * time.Second
 
-// plan is the work of one round.
+// plan describes the workload of one round.
 type plan struct {
 	Brokers []string `json:"brokers"`
-	// With an Authority, a certificate in PEM, clients speak TLS and trust it.
+	// Authority is a CA certificate in PEM format. If it is set, clients use TLS and trust it.
 	Authority string `json:"authority"`
-	// Users are dealt out to the clients, which then log in by PLAIN; all have the same Password.
+	// Clients take the Users in rotation, and authenticate with SASL/PLAIN and the same Password.
 	Users    []string `json:"users"`
 	Password string   `json:"password"`
-	// EndOffsets has the topics, and for each partition where this round's records will begin.
+	// EndOffsets maps each topic to the offsets at which this round's records will start.
 	EndOffsets map[string][]int64 `json:"end_offsets"`
-	// Producers and consumers are dealt out to the topics; the consumers of a topic are a group.
+	// Producers and consumers are spread over the topics. The consumers of a topic form a group.
 	Producers int `json:"producers"`
 	Consumers int `json:"consumers"`
-	// With a rate, which is of all producers together, the round lasts for Seconds after "begin".
+	// The rate is the total of all producers. If it is set, the round lasts Seconds after "begin".
 	RecordsPerSecond float64 `json:"records_per_s"`
 	Seconds          float64 `json:"seconds"`
-	// Without a rate, this many records are sent as fast as they go.
+	// Without a rate, this many records are sent as fast as possible.
 	Records int64 `json:"records"`
 	Lz4     bool  `json:"lz4"`
 	// TimeFirstRecords counts the latency of records sent while the producers were connecting.
@@ -50,7 +50,7 @@ func (p plan) topics() []string {
 	return slices.Sorted(maps.Keys(p.EndOffsets))
 }
 
-// newClient makes the producer or consumer of that index.
+// newClient creates the producer or consumer with the given index.
 func (p plan) newClient(index int, options ...kgo.Opt) (*kgo.Client, error) {
 	options = append(options, kgo.SeedBrokers(p.Brokers...))
 	if p.Authority != "" {
@@ -79,7 +79,7 @@ func main() {
 	writers := startProducers(work, book)
 	waitFor("an acknowledgement to every producer", writers.connected)
 	if work.RecordsPerSecond > 0 {
-		// What has queued up behind the connecting is not the steady load yet.
+		// Skip the backlog that built up while the producers were connecting.
 		time.Sleep(100 * time.Millisecond)
 	}
 
@@ -90,7 +90,7 @@ func main() {
 		writers.stop()
 	}
 	writers.wait()
-	// Records that never arrive are not an error here: the outcome counts them.
+	// Records that never arrive are not an error here, because the outcome counts them.
 	eventually(book.allRead)
 	fmt.Println("end")
 
@@ -99,9 +99,9 @@ func main() {
 	must(json.NewEncoder(os.Stdout).Encode(book.outcome(work.TimeFirstRecords)))
 }
 
-// eventually reports whether the condition comes true in time.
+// eventually reports whether the condition becomes true before the timeout.
 func eventually(condition func() bool) bool {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for !condition() {
 		if time.Now().After(deadline) {
 			return false
@@ -113,7 +113,7 @@ func eventually(condition func() bool) bool {
 
 func waitFor(what string, condition func() bool) {
 	if !eventually(condition) {
-		log.Fatalf("waited %v for %s", patience, what)
+		log.Fatalf("waited %v for %s", timeout, what)
 	}
 }
 

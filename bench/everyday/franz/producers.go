@@ -20,23 +20,23 @@ const (
 	valueCount       = 4096
 	medianValueBytes = 300
 	maxValueBytes    = 4000
-	// Of the logarithm of a value's size: nine values of ten have 110 to 800 bytes.
+	// This is the standard deviation of log(size), so 90 % of the values have 110 to 800 bytes.
 	sizeDeviation = 0.6
 )
 
-// producers are independent clients, each with its own connections, as separate services have.
+// producers are independent clients, with separate connections, like separate services.
 type producers struct {
 	work    plan
 	book    *ledger
 	values  [][]byte
 	clients []*kgo.Client
 	sending sync.WaitGroup
-	// answered counts the producers that have had an acknowledgement.
+	// answered counts the producers that have received an acknowledgement.
 	answered atomic.Int64
 	stopped  atomic.Bool
 }
 
-// startProducers lets all of them connect at once. They are idempotent and wait for all replicas,
+// startProducers starts all producers at the same time. They use idempotence and acks=all,
 // which is franz-go's default.
 func startProducers(work plan, book *ledger) *producers {
 	all := &producers{work: work, book: book, values: jsonValues()}
@@ -61,7 +61,7 @@ func startProducers(work plan, book *ledger) *producers {
 	return all
 }
 
-// send is the life of one producer.
+// send runs one producer until the round ends.
 func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	var first sync.Once
 	acknowledged := func(_ *kgo.Record, err error) {
@@ -75,7 +75,7 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	next := time.Now()
 	for sent := 0.0; !p.stopped.Load(); sent++ {
 		if p.work.RecordsPerSecond > 0 {
-			// Records come independently of each other, and of how quickly the broker answers.
+			// Records arrive as a Poisson process, regardless of how fast the broker responds.
 			pause := random.ExpFloat64() * share / p.work.RecordsPerSecond
 			next = next.Add(time.Duration(pause * float64(time.Second)))
 			if !p.sleepUntil(next) {
@@ -86,14 +86,14 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 		}
 		client.Produce(context.Background(), p.record(random), acknowledged)
 	}
-	flushing, cancel := context.WithTimeout(context.Background(), patience)
+	flushing, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if client.Flush(flushing) != nil {
-		log.Fatalf("waited %v for the last acknowledgements", patience)
+		log.Fatalf("waited %v for the last acknowledgements", timeout)
 	}
 }
 
-// sleepUntil returns false if the round is over before: one long pause must not prolong it.
+// sleepUntil returns false early if the round ends, so that a long pause cannot extend the round.
 func (p *producers) sleepUntil(moment time.Time) bool {
 	for time.Now().Before(moment) && !p.stopped.Load() {
 		time.Sleep(min(time.Until(moment), 20*time.Millisecond))
@@ -113,12 +113,12 @@ func (p *producers) connected() bool { return p.answered.Load() == int64(len(p.c
 
 func (p *producers) stop() { p.stopped.Store(true) }
 
-// wait returns when everything that was sent is acknowledged.
+// wait blocks until all sent records are acknowledged.
 func (p *producers) wait() { p.sending.Wait() }
 
 func (p *producers) close() { closeAll(p.clients) }
 
-// jsonValues are orders with so many lines that their sizes are log-normal; the same in every run.
+// jsonValues generates JSON orders with log-normal sizes. They are identical in every run.
 func jsonValues() [][]byte {
 	random := rand.New(rand.NewPCG(0, 1))
 	values := make([][]byte, valueCount)

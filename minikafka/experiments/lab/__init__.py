@@ -1,1 +1,1 @@
-"""What experiments measure with: real and simulated clusters, loads, and meters."""
+"""The tools that experiments use: real and simulated clusters, load generators, and meters."""

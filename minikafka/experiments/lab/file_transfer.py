@@ -1,4 +1,4 @@
-"""Sends a file to another process as a broker sends a log, with nothing else in the way."""
+"""Sends a file to another process over a socket, to compare I/O methods without a broker."""
 
 import mmap
 import os
@@ -46,14 +46,18 @@ METHODS: Final = {"read, write": _read_and_write, "mmap": _map_and_write, "sendf
 
 
 class FileTransfer:
-    """A flushed file, and a blocking connection whose peer discards what it reads."""
+    """Sends a flushed file over a blocking connection to a process that discards the data."""
 
     def __init__(self, file: int, connection: socket.socket) -> None:
         self._file = file
         self._connection = connection
 
     def send(self, method: str, chunk_bytes: int, *, cold: bool = False) -> dict[str, float]:
-        """Send all of it. Returns `Usage.per_volume`, and the percentage read `from_disk`."""
+        """Send the whole file and return the figures of `Usage.per_volume`.
+
+        The extra key `from_disk` is the percentage of the file that was read from disk. With
+        `cold`, the file is first evicted from the page cache.
+        """
         size_bytes = os.fstat(self._file).st_size
         if cold:
             os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
@@ -65,7 +69,7 @@ class FileTransfer:
 
 @contextmanager
 def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
-    """A transfer of a temporary file, warmed up."""
+    """Create a temporary file and a receiver process, and yield a warmed-up `FileTransfer`."""
     with TemporaryFile() as file, socket.create_server(("127.0.0.1", 0)) as listener:
         file.writelines([Random(0).randbytes(1 << 20)] * size_mib)
         file.flush()
@@ -74,7 +78,7 @@ def file_transfer(size_mib: int) -> Iterator[FileTransfer]:
             receiver = subprocess.Popen(
                 [sys.executable, "-c", _RECEIVER], stdin=far_end.fileno(), process_group=0
             )
-        # The receiver ends when the connection is closed.
+        # The receiver exits when the connection is closed.
         with receiver, listener.accept()[0] as connection:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             transfer = FileTransfer(file.fileno(), connection)

@@ -1,4 +1,4 @@
-"""A simulated consumer group that accounts for which member serves which partition, and when."""
+"""A simulated consumer group that tracks partition moves and the time without a consumer."""
 
 import asyncio
 from collections.abc import Mapping
@@ -18,14 +18,17 @@ PROTOCOLS: Final[Mapping[str, Mapping[str, Any]]] = {
 DISRUPTION: Final = {"moved": "partitions moved", "idle_s": "time unserved (partition-seconds)"}
 
 _STABLE_AFTER_S: Final = 7.0
-"""Longer than the heartbeat interval of either protocol."""
+"""The group is stable after this time without changes. It exceeds both heartbeat intervals."""
 _RARE_FETCHES_MS: Final = 20_000
-"""Empty fetches of hundreds of members would be most of the simulation's work."""
+"""A long fetch wait. Empty fetches of hundreds of members would otherwise slow the simulation."""
 
 
 @dataclass
 class Member:
-    """`revoke_s` is how long it needs to finish its work when partitions are taken from it."""
+    """The state of a group member.
+
+    `revoke_s` is the time that the member needs to finish its work when partitions are revoked.
+    """
 
     revoke_s: float
     partitions: set[TopicPartition] = field(default_factory=set)
@@ -35,7 +38,11 @@ class Member:
 
 
 class Group:
-    """A partition is served from `on_assigned` until `on_revoked` begins, while its member runs."""
+    """A consumer group whose members can join, leave, crash and freeze.
+
+    A partition counts as served from `on_assigned` until the start of `on_revoked`, unless its
+    member is frozen or dead.
+    """
 
     def __init__(self, world: World, topics: Mapping[str, int], revoke_s: float = 1.0) -> None:
         self.members: dict[str, Member] = {}
@@ -50,7 +57,10 @@ class Group:
         self._moved_count = 0
 
     async def form(self, members: Mapping[str, Mapping[str, Any]]) -> None:
-        """Create the topics, start members with their consumer options, and let them settle."""
+        """Create the topics, start the members, and wait until the group is stable.
+
+        `members` maps each member's name to its consumer options.
+        """
         for topic, partitions in self._topics.items():
             await self._world.create_topic(topic, partitions)
         for name, options in members.items():
@@ -58,25 +68,25 @@ class Group:
         await self.settle()
 
     def join(self, name: str, options: Mapping[str, Any]) -> None:
-        """Start a member on the machine of that name."""
+        """Start a member on the simulated machine called `name`."""
         self.members[name] = Member(self._revoke_s)
         machine = self._loop.machines.get(name) or self._loop.machine(name)
         self._tasks[name] = machine.start(lambda: self._consume(name, options))
 
     async def leave(self, name: str) -> None:
-        """Close a member's consumer and end its process."""
+        """Close a member's consumer gracefully and stop its process."""
         self.members[name].leaving.set()
         await self._tasks[name]
         self.kill(name)
 
     def kill(self, name: str) -> None:
-        """End a member's process without notice to the group."""
+        """Kill a member's process without letting it leave the group."""
         self._loop.machines[name].crash(power=False)
         del self.members[name], self._tasks[name]
         self._account()
 
     async def freeze(self, name: str, duration_s: float) -> None:
-        """Stop a member's process for a while, as a long garbage collection does."""
+        """Pause a member's process for `duration_s`, as a long garbage collection would."""
         machine, member = self._loop.machines[name], self.members[name]
         machine.pause()
         member.frozen = True
@@ -87,7 +97,7 @@ class Group:
         self._account()
 
     async def settle(self) -> dict[str, float]:
-        """Wait until the group is stable; returns the `DISRUPTION` since the previous call."""
+        """Wait until the group is stable. Return the `DISRUPTION` figures since the last call."""
         self._account()
         while True:
             await asyncio.sleep(1)
@@ -125,7 +135,7 @@ class Group:
             if partitions:
                 await asyncio.sleep(member.revoke_s)
 
-        # No `async with`: a killed process must not say goodbye.
+        # Avoid `async with`, because a killed process must not leave the group gracefully.
         consumer = Consumer(
             self._world.bootstrap,
             *self._topics,

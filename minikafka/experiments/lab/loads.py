@@ -1,4 +1,4 @@
-"""Loads in real time, made with the SDK. Each returns its figures as cells of a row."""
+"""Load generators that use the SDK in real time. Each returns its results as cells of a row."""
 
 import asyncio
 import statistics
@@ -30,16 +30,17 @@ async def produce_bulk(
     scatter: bool = False,
     **options: Any,
 ) -> dict[str, float]:
-    """Write `values` over and over, until consumers can read `size_mb`.
+    """Produce `values` repeatedly until consumers can read `size_mb` megabytes.
 
-    With `scatter`, each record goes to the next partition, as if they had different keys.
-    Returns `Usage.per_volume` of the values, `size_bytes`, and `record_count` of the topic.
+    With `scatter`, records go to the partitions in rotation, as if they had different keys. The
+    result contains the figures of `Usage.per_volume`, the `size_bytes` of the values, and the
+    topic's `record_count`.
     """
     partitions = list((await target.admin.describe_topic(topic)).partitions)
     pass_bytes = sum(map(len, values))
     passes = max(1, round(size_mb * 1e6 / pass_bytes))
     record_count = passes * len(values) + len(partitions)
-    # A new leader may not be ready yet, and with acks=0 the producer would never find out.
+    # A new leader may not be ready yet, and with acks=0 the producer would not see the error.
     await _until_readable(target, topic, partitions, 0)
     async with target.producer(buffer_bytes=_BUFFER_BYTES, **options) as producer:
         await _warm_up(producer, topic, partitions)
@@ -59,7 +60,10 @@ async def produce_bulk(
 async def consume_bulk(
     target: Target, topic: str, record_count: float, **options: Any
 ) -> dict[str, float]:
-    """Read and decode the first records of a topic. Returns `Usage.per_volume` of their values."""
+    """Consume and decode the first `record_count` records of a topic.
+
+    Return the figures of `Usage.per_volume` for the size of their values.
+    """
     size_bytes = 0
     watch = Stopwatch(target.pids)
     async with target.consumer(topic, **options) as consumer:
@@ -74,7 +78,7 @@ async def consume_bulk(
 async def produce_singly(
     target: Target, topic: str, count: int, **options: Any
 ) -> dict[str, float]:
-    """Write 100-byte records, each after the acknowledgement of the last. Returns `LATENCY`."""
+    """Produce `count` records of 100 bytes one at a time, and return the `LATENCY` figures."""
     waits_s = []
     async with target.producer(**options) as producer:
         await _warm_up(producer, topic, [0])
@@ -88,10 +92,11 @@ async def produce_singly(
 async def produce_at_rate(
     target: Target, topic: str, value: bytes, per_s: int, duration_s: float, **options: Any
 ) -> dict[str, float]:
-    """Write at a fixed rate without waiting for acknowledgements.
+    """Produce `per_s` records a second without waiting for acknowledgements.
 
-    Returns `LATENCY` of one record per millisecond, `requests_s`, `wire_bytes` per record and
-    `broker_percent` of a core.
+    The result contains the `LATENCY` figures, sampled once per millisecond, and three more keys:
+    `requests_s` (requests per second), `wire_bytes` (bytes sent per record) and `broker_percent`
+    (broker CPU as a percentage of one core).
     """
     samples: asyncio.Queue[tuple[float, Delivery] | None] = asyncio.Queue()
     total = round(per_s * duration_s)
@@ -136,7 +141,7 @@ async def _scatter(
 
 
 async def _warm_up(producer: Producer, topic: str, partitions: Sequence[int]) -> None:
-    """An empty record for each partition, so that connections and logs are open."""
+    """Send an empty record to each partition, so that connections and logs are open."""
     deliveries = [producer.send(topic, b"", partition=each) for each in partitions]
     await producer.flush()
     for delivery in deliveries:

@@ -1,8 +1,9 @@
-"""Memory of a virtual machine is not there until it is touched, and then the guest pays for it.
+"""Touches memory before a measurement, so that a virtual machine's page faults do not distort it.
 
-Hypervisors take back what a guest has freed. The first write to such a page costs a trip to the
-host: 0.4 to 1.9 CPU-seconds per GB of new page cache instead of 0.24, charged to whichever broker
-happens to write. Where memory is real this costs a moment and changes nothing.
+A hypervisor reclaims the memory that its guest has freed. The first write to such a page is slow:
+filling the page cache then costs 0.4 to 1.9 CPU-seconds per GB instead of 0.24, and that time is
+charged to the broker that writes. On physical hardware, touching memory takes a moment and has no
+effect.
 """
 
 import os
@@ -13,10 +14,10 @@ _CHUNK = bytes(1 << 20)
 
 
 def touch(size_bytes: int, directory: Path | None = None) -> None:
-    """Have `size_bytes` of page cache backed by the host, and free them for the next file.
+    """Write and delete a file of `size_bytes`, so that the next file reuses its page cache memory.
 
-    By way of a file on the brokers' disk: memory that a process has had for itself is no cheaper
-    to the page cache afterwards, but dearer (1.4 CPU-seconds per GB).
+    The file must be on the brokers' disk. Touching anonymous memory instead does not help: it
+    raises the later cost of filling the page cache to 1.4 CPU-seconds per GB.
     """
     with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
         for position in range(0, size_bytes, len(_CHUNK)):

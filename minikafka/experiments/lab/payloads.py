@@ -1,4 +1,4 @@
-"""Synthetic record values, the same in every run."""
+"""Generates synthetic record values that are identical in every run."""
 
 import json
 from random import Random
@@ -13,13 +13,13 @@ _AGENTS: Final = (
 
 
 def random_values(count: int, size_bytes: int = 200) -> list[bytes]:
-    """Incompressible, like encrypted data or images."""
+    """Return random values that do not compress, like encrypted data or images."""
     random = Random(0)
     return [random.randbytes(size_bytes) for _ in range(count)]
 
 
 def json_events(count: int) -> list[bytes]:
-    """Shop events of about 200 bytes, each with a random id."""
+    """Return JSON events of an online shop, each about 200 bytes long and with a random id."""
     random = Random(0)
     return [
         json.dumps(
@@ -37,7 +37,7 @@ def json_events(count: int) -> list[bytes]:
 
 
 def log_lines(count: int) -> list[bytes]:
-    """Lines of a web server's access log, of about 170 bytes."""
+    """Return lines of a web server's access log, each about 170 bytes long."""
     random = Random(0)
     return [
         (

@@ -1,4 +1,4 @@
-"""Simulated clients that work steadily through a fault and record what they were told."""
+"""Simulated clients that keep sending requests during a fault and record each success."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -11,11 +11,15 @@ from minikafka.experiments.lab.world import TOPIC, World
 from minikafka_client import Admin, Delivery, Producer, ResourceType, Timeout
 
 IMPATIENT: Final[dict[str, Any]] = {"request_timeout_ms": 2_000}
-"""With the default of 30 s, a client's wait for a silent broker would hide the cluster's timing."""
+"""Client options with a short request timeout.
+
+With the default of 30 s, a client's wait for an unresponsive broker would hide how fast the cluster
+recovers.
+"""
 
 
 class Probe(ABC):
-    """A client on a machine of its own. It starts at once."""
+    """A client that runs on a separate simulated machine and starts as soon as it is created."""
 
     def __init__(self, world: World, host: str) -> None:
         self.host = host
@@ -24,18 +28,18 @@ class Probe(ABC):
         world.loop.machine(host).start(self._run)
 
     def stop(self) -> float:
-        """End the client; returns its longest time without a success after the first, in s."""
+        """Stop the client, and return the longest gap after any of its successes, in seconds."""
         self._world.loop.machines[self.host].crash(power=False)
         moments = [*self._successes_s, self._world.loop.now]
         return max(later - earlier for earlier, later in pairwise(moments))
 
     @abstractmethod
     async def _run(self) -> None:
-        """Work until stopped, and note the time of each success."""
+        """Send requests until stopped, and record the time of each success."""
 
 
 class Writer(Probe):
-    """Sends `per_s` distinct records a second to the topic; `options` are the producer's."""
+    """A producer that sends `per_s` distinct records a second. `options` configure the producer."""
 
     def __init__(self, world: World, host: str, per_s: int, **options: Any) -> None:
         self.acknowledged: list[bytes] = []
@@ -44,7 +48,7 @@ class Writer(Probe):
         super().__init__(world, host)
 
     def lost(self, stored: Iterable[bytes | None]) -> int:
-        """How many records were reported as written and are not among `stored`."""
+        """Return the number of acknowledged records that are missing from `stored`."""
         return len(set(self.acknowledged).difference(stored))
 
     async def _run(self) -> None:
@@ -61,13 +65,14 @@ class Writer(Probe):
 
 
 class Operator(Probe):
-    """Changes a setting of the topic five times a second."""
+    """An admin client that changes a topic setting five times a second."""
 
     async def _run(self) -> None:
         async with Admin(self._world.bootstrap, **IMPATIENT) as admin:
             for retention_ms in count(10**9):
                 change = {"retention.ms": str(retention_ms)}
-                with suppress(Timeout):  # the outage that is being measured
+                # Timeouts are expected during the outage that is being measured.
+                with suppress(Timeout):
                     await admin.alter_configs(ResourceType.TOPIC, TOPIC, change, timeout_ms=1_000)
                     self._successes_s.append(self._world.loop.now)
                 await asyncio.sleep(0.2)

@@ -1,4 +1,4 @@
-"""Broker processes as an operator runs them: the test kit's hooks would distort their speed."""
+"""Starts brokers with `minikafka up`, because the test kit's hooks would distort their speed."""
 
 import asyncio
 import ctypes
@@ -23,15 +23,17 @@ _PR_SET_PDEATHSIG: Final = 1
 async def local_brokers(
     count: int, settings: Mapping[str, str], wrapper: Sequence[str] = ()
 ) -> AsyncIterator[tuple[str, list[int]]]:
-    """Run `minikafka up` on free ports; yields the brokers' addresses and process ids.
+    """Run `minikafka up` on free ports, and yield the bootstrap address and the brokers' pids.
 
-    `wrapper` is a command that runs it as its only child and ends with it, such as a profiler.
+    `wrapper` is an optional command prefix, such as a profiler. The wrapper must run `minikafka up`
+    as its only child, and exit when that child exits.
     """
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
         words = [*wrapper, sys.executable, "-m", "minikafka", "up", "--dev", "--port=0"]
         words += [f"--brokers={count}", f"--data={directory}"]
         words += [f"--override={key}={value}" for key, value in settings.items()]
-        # In a process group of its own, so that topics can still be deleted after Ctrl-C.
+        # A separate process group keeps the brokers alive after Ctrl-C, so that the experiment can
+        # still delete its topics.
         process = await asyncio.create_subprocess_exec(
             *words, stdout=asyncio.subprocess.PIPE, process_group=0, preexec_fn=_end_with_parent()
         )
@@ -57,14 +59,17 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
 
 
 def _stop_at_once(supervisor_pid: int) -> None:
-    """At a second signal it kills the brokers, whose data is not worth flushing."""
+    """Send the supervisor two signals, which makes it kill the brokers without flushing data."""
     with suppress(ProcessLookupError):
         os.kill(supervisor_pid, signal.SIGTERM)
         os.kill(supervisor_pid, signal.SIGHUP)
 
 
 def _end_with_parent() -> Callable[[], object] | None:
-    """What a child calls to get SIGTERM when this process is killed; Linux only."""
+    """Return a `preexec_fn` that makes the child receive SIGTERM when this process dies.
+
+    Return None on systems other than Linux.
+    """
     if sys.platform != "linux":
         return None
     return partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, signal.SIGTERM)

@@ -1,4 +1,4 @@
-"""A producer without retries or bookkeeping, to show how a broker treats sequence numbers."""
+"""A producer with explicit sequence numbers and no retries, to show how a broker checks them."""
 
 from typing import Final, Self
 
@@ -25,7 +25,7 @@ _LAST_VERSION_WITH_TOPIC_NAMES: Final = 12
 
 
 class RawProducer:
-    """Writes batches of one record to partition 0 of a world's topic."""
+    """A producer that writes single-record batches to partition 0 of the simulated topic."""
 
     def __init__(self, channel: Channel, producer_id: int) -> None:
         self._channel = channel
@@ -33,17 +33,17 @@ class RawProducer:
 
     @classmethod
     async def connect(cls, world: World) -> Self:
-        """Get a producer id from broker 1."""
+        """Connect to broker 1 and obtain a producer id."""
         channel = await open_channel(world.host(1), PORT, client_id="raw", timeout_s=_TIMEOUT_S)
         request = InitProducerIdRequest(transactional_id=None)
         while (
             response := await channel.call(request, InitProducerIdResponse, _TIMEOUT_S)
         ).error_code:
-            pass  # the broker is still waiting for its first block of ids
+            pass  # The broker is still waiting for its first block of producer ids.
         return cls(channel, response.producer_id)
 
     async def send(self, value: bytes, sequence: int, epoch: int = 0) -> tuple[ErrorCode, int]:
-        """The broker's error code and the offset of the batch."""
+        """Send one batch, and return the error code and base offset from the response."""
         batch = build_batch(
             [(WallClock().now_ms(), None, value, ())],
             producer_id=self._producer_id,

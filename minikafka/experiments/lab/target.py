@@ -1,4 +1,4 @@
-"""The cluster under a real-time measurement: processes started for it, or one given by address."""
+"""The cluster that a real-time measurement runs on: local processes or an existing cluster."""
 
 from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -14,7 +14,7 @@ from minikafka_client import Admin, BrokerError, ClientError, Consumer, NewTopic
 
 _PREFIX: Final = "minikafka-bench-"
 _MOST_AT_ONCE: Final = 5_000
-"""A controller refuses an operation of more than 10,000 metadata records."""
+"""The most partitions to create per request. A controller allows 10,000 records per operation."""
 _ALREADY_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.GROUP_ID_NOT_FOUND)
 _TOPIC_DEFAULTS: Final = {
     "min.insync.replicas": "1",
@@ -22,13 +22,13 @@ _TOPIC_DEFAULTS: Final = {
     "cleanup.policy": "delete",
     "compression.type": "producer",
 }
-"""Kafka's own, which the loads rely on and a cluster may have changed."""
+"""Kafka's default topic settings. The loads rely on them, and a cluster may override them."""
 _FREE_DISK_AT_ONCE: Final = {"log.segment.delete.delay.ms": "0"}
 
 
 @dataclass(frozen=True)
 class Target:
-    """A running cluster. `pids` is empty if its processes cannot be measured."""
+    """A running cluster to measure. `pids` is empty if its processes cannot be measured."""
 
     bootstrap: str
     client_options: Mapping[str, Any]
@@ -38,7 +38,7 @@ class Target:
 
     @asynccontextmanager
     async def producer(self, **options: Any) -> AsyncIterator[Producer]:
-        """A running producer. If a record has failed, the block ends with the first such error."""
+        """Yield a running producer. If any record failed, raise the first error after the block."""
         failures: list[ClientError] = []
 
         def note(topic: str, partition: int, record_count: int, failure: ClientError) -> None:
@@ -51,7 +51,7 @@ class Target:
             raise failures[0]
 
     def consumer(self, topic: str, **options: Any) -> Consumer:
-        """A consumer of `topic` from its beginning that is not started yet."""
+        """Return an unstarted consumer that reads `topic` from the beginning."""
         options = {**self.client_options, "start": "earliest", **options}
         return Consumer(self.bootstrap, topic, **options)
 
@@ -59,7 +59,7 @@ class Target:
     async def topic(
         self, partitions: int = 1, replicas: int = 1, configs: Mapping[str, str] | None = None
     ) -> AsyncIterator[str]:
-        """A new topic with a unique name, deleted after the block."""
+        """Create a uniquely named topic, yield its name, and delete it after the block."""
         name = _unique_name()
         configs = {**_TOPIC_DEFAULTS, **(configs or {})}
         try:
@@ -74,7 +74,7 @@ class Target:
 
     @asynccontextmanager
     async def group(self) -> AsyncIterator[str]:
-        """A unique group id; the group is deleted after the block."""
+        """Yield a unique group id, and delete the group after the block."""
         name = _unique_name()
         try:
             yield name
@@ -82,7 +82,7 @@ class Target:
             await _clean_up(f"group {name}", self.admin.delete_group(name))
 
     async def stored_bytes(self, topic: str) -> int:
-        """The size of all replicas of a topic."""
+        """Return the total size of all replicas of a topic, in bytes."""
         return sum(
             [
                 replica.size_bytes
@@ -98,7 +98,7 @@ class Target:
 async def open_target(
     options: Options, brokers: int = 1, settings: Mapping[str, str] | None = None
 ) -> AsyncIterator[Target]:
-    """The cluster that `options` names, or else new `brokers` processes with `settings`."""
+    """Connect to the cluster in `options`, or else start local brokers with `settings`."""
     async with AsyncExitStack() as stack:
         bootstrap, pids = options.bootstrap, list[int]()
         if bootstrap is None:
@@ -112,7 +112,7 @@ async def open_target(
 
 
 async def require_topic_deletion(admin: Admin) -> None:
-    """Raises ExperimentError if the topics of experiments would stay on the cluster."""
+    """Raise `ExperimentError` if the cluster does not allow this client to delete topics."""
     try:
         await _delete(admin.delete_topic(_unique_name()))
     except BrokerError as error:

@@ -1,4 +1,4 @@
-"""A broker whose clients speak TLS, with keys made on the spot."""
+"""Starts a broker with a TLS listener and temporary certificates."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -15,11 +15,11 @@ CAN_MAKE_KEYS: Final = find_spec("cryptography") is not None
 
 @asynccontextmanager
 async def open_tls_target() -> AsyncIterator[Target]:
-    """One new broker process. Only for where `CAN_MAKE_KEYS`."""
+    """Start one broker that requires TLS. Call this only if `CAN_MAKE_KEYS` is true."""
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
         trusted, own = _write_keys(directory)
         settings = {
-            # PLAINTEXT is the name that `minikafka up` gives the clients' listener.
+            # `minikafka up` always names the client listener PLAINTEXT, whatever its protocol is.
             "listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT",
             "ssl.keystore.location": str(own),
             "ssl.truststore.location": str(trusted),
@@ -30,7 +30,7 @@ async def open_tls_target() -> AsyncIterator[Target]:
 
 
 def _write_keys(directory: str) -> tuple[Path, Path]:
-    """The files of an authority's certificate, and of the broker's key with its certificate."""
+    """Write a CA certificate, and the broker's key with its certificate. Return both paths."""
     from minikafka.testing.security.authority import Authority
 
     authority, trusted, own = Authority(), Path(directory, "ca.pem"), Path(directory, "key.pem")

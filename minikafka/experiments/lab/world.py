@@ -1,4 +1,4 @@
-"""A simulated cluster with Kafka's default timeouts, to measure counts and protocol time."""
+"""A simulated cluster with Kafka's default timeouts, for measuring counts and protocol delays."""
 
 import asyncio
 import gc
@@ -24,7 +24,7 @@ _FLUSH_S: Final = 0.001
 
 
 class World:
-    """The nodes of a topology of the simulation, by id. Brokers have the ids from 1."""
+    """A simulated cluster. `nodes` is keyed by node id, and broker ids start at 1."""
 
     def __init__(self, loop: SimLoop, topology: str, settings: Mapping[str, str]) -> None:
         plans = TOPOLOGIES[topology]
@@ -37,7 +37,7 @@ class World:
         self.bootstrap = ",".join(self.nodes[each].address for each in self.broker_ids)
 
     async def start(self) -> None:
-        """Start all nodes and wait until the brokers serve."""
+        """Start all nodes and wait until the cluster lists all brokers."""
         for node in self.nodes.values():
             node.disk.flush_s = _FLUSH_S
             node.start()
@@ -54,7 +54,10 @@ class World:
         replicas: int | None = None,
         configs: Mapping[str, str] | None = None,
     ) -> None:
-        """Broker 1 leads partition 0, broker 2 the next; all brokers are replicas by default."""
+        """Create a topic in which broker 1 leads partition 0, broker 2 partition 1, and so on.
+
+        By default, every broker has a replica of each partition.
+        """
         ids = self.broker_ids
         assignments = {
             index: [ids[(index + rank) % len(ids)] for rank in range(replicas or len(ids))]
@@ -65,18 +68,18 @@ class World:
         await asyncio.sleep(1)
 
     async def stored_values(self) -> list[bytes | None]:
-        """What a consumer finds in the topic."""
+        """Consume the topic from the beginning and return the values of its records."""
         async with Consumer(self.bootstrap, TOPIC, start="earliest") as consumer:
             return [record.value async for record in consumer.records(3_000)]
 
     def led_by(self, broker_id: int) -> list[Partition]:
-        """The partitions of the topic that this broker believes it leads."""
+        """Return the partitions of the topic for which the broker considers itself the leader."""
         broker = self.nodes[broker_id].broker
         replicas = () if broker is None else partitions_of(broker)
         return [each for each in replicas if each.topic == TOPIC and each.is_leader]
 
     def active_controller(self) -> int:
-        """The id of the quorum's leader. Raises ExperimentError if there is none."""
+        """Return the id of the quorum's leader. Raises `ExperimentError` if there is no leader."""
         for node_id, node in self.nodes.items():
             quorum = None if node.broker is None else quorum_of(node.broker)
             if quorum is not None and quorum.node.is_leader:
@@ -84,12 +87,12 @@ class World:
         raise ExperimentError("the simulated quorum has no leader")
 
     def host(self, node_id: int) -> str:
-        """The name of a node's machine."""
+        """Return the name of the simulated machine on which a node runs."""
         return self.nodes[node_id].machine.name
 
     @contextmanager
     def split(self, side: Iterable[str], other_side: Iterable[str]) -> Iterator[None]:
-        """Cut all links between two sets of machines during the block."""
+        """Cut all network links between two sets of machines during the block."""
         pairs = list(product(side, other_side))
         for pair in pairs:
             self.loop.network.cut(*pair)
@@ -99,7 +102,7 @@ class World:
 
 
 class Transcript:
-    """Rows with the columns `TRANSCRIPT`, timed from the first one."""
+    """A log of messages, as rows with the `TRANSCRIPT` columns. Times start at the first row."""
 
     def __init__(self, world: World) -> None:
         self.rows: list[Row] = []
@@ -107,7 +110,7 @@ class Transcript:
         self._started_s = 0.0
 
     def add(self, sender: str, receiver: str, message: str) -> None:
-        """Record a message, or a note if there is no receiver. An empty message is left out."""
+        """Record a message, or a note if `receiver` is empty. An empty `message` is ignored."""
         if not self.rows:
             self._started_s = self._loop.now
         if message:
@@ -121,13 +124,17 @@ def simulate(
     topology: str = "1",
     settings: Mapping[str, str] | None = None,
 ) -> T:
-    """The result of `scenario(world, *arguments)` in a new world; the same in every run."""
+    """Run `scenario(world, *arguments)` on a new simulated cluster and return its result.
+
+    The simulation is deterministic, so every run returns the same result.
+    """
 
     async def play(world: World) -> T:
         await world.start()
         return await scenario(world, *arguments)
 
-    gc.collect()  # the previous world: the collector is off while a simulation runs
+    # Free the previous cluster now, because garbage collection is off during a simulation.
+    gc.collect()
     with simulation("experiment", limit_s=_LIMIT_S) as loop:
         try:
             result: T = loop.run_until_complete(play(World(loop, topology, settings or {})))
@@ -140,7 +147,7 @@ def simulate(
 
 @contextmanager
 def observing(owner: type, method: str, observer: Callable[..., None]) -> Iterator[None]:
-    """During the block, follow each call of a method with `observer(result, self, *arguments)`."""
+    """Patch a method during the block to call `observer(result, self, *arguments)` after it."""
     original = getattr(owner, method)
 
     def observed(*arguments: Any, **keywords: Any) -> Any:

@@ -1,1 +1,1 @@
-"""One module for each question: its measurements, its answer and the checks of that answer."""
+"""The experiments. Each module defines one question, its measurements and its answer."""

@@ -1,1 +1,1 @@
-"""Turns stored results into pictures, Markdown pages and one HTML page."""
+"""Renders stored results as charts, Markdown pages and a single HTML page."""

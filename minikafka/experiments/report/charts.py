@@ -1,4 +1,4 @@
-"""Draws charts with matplotlib, narrow enough to be read on a phone."""
+"""Draws charts with matplotlib. The charts are narrow enough to be read on a phone."""
 
 import io
 import math
@@ -16,19 +16,19 @@ from minikafka.experiments.table import Table, cell_text
 
 _WIDTH_INCHES: Final = 4.4
 _COLORS: Final = ("#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00")
-"""Okabe and Ito's palette, which color-blind readers can tell apart."""
+"""The Okabe-Ito palette, whose colors are distinguishable for color-blind readers."""
 _STYLE: Final[dict[Any, Any]] = {
     "font.size": 10,
     "font.sans-serif": ["DejaVu Sans"],
     "axes.spines.top": False,
     "axes.spines.right": False,
-    "svg.fonttype": "none",  # text stays text, which keeps files small
-    "svg.hashsalt": "minikafka",  # the same figures give the same file
+    "svg.fonttype": "none",  # Storing text as text rather than as paths keeps the files small.
+    "svg.hashsalt": "minikafka",  # A fixed salt makes the output reproducible.
 }
 
 
 def to_svg(chart: Chart) -> str:
-    """A complete SVG document."""
+    """Render a chart as a complete SVG document."""
     with matplotlib.rc_context(_STYLE):
         figure = Figure(layout="constrained")
         axes = figure.subplots()
@@ -57,7 +57,7 @@ def _series(chart: Bars | Lines) -> dict[str, Table]:
 
 
 def _draw_legend(figure: Figure, chart: Bars | Lines) -> float:
-    """Like the other drawing functions, returns the height that it needs in inches."""
+    """Draw the legend and return its height in inches, as the other drawing functions do."""
     if chart.series is None:
         return 0
     names = list(_series(chart))

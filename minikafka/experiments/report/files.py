@@ -1,4 +1,4 @@
-"""Writes reports to disk. Both forms need matplotlib, and raise ExperimentError without it."""
+"""Writes HTML and Markdown reports. Both raise `ExperimentError` if matplotlib is missing."""
 
 import os
 from collections.abc import Sequence
@@ -14,14 +14,14 @@ from minikafka.experiments.results import Result
 
 
 def write_html(pages: Sequence[Page], path: Path) -> None:
-    """Write one self-contained page."""
+    """Write the pages as one self-contained HTML file."""
     document = document_html(pages, _to_svg)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(document, encoding="utf-8")
 
 
 def write_markdown(results: Sequence[Result], directory: Path) -> None:
-    """Write README.md, a page for each result, its pictures, and the results themselves."""
+    """Write an index (README.md), and the page, the charts and the JSON data of each result."""
     (directory / "pictures").mkdir(parents=True, exist_ok=True)
     pages = [page_of(result) for result in results]
     for result, page in zip(results, pages, strict=True):
@@ -42,7 +42,8 @@ def _write_page(page: Page, directory: Path) -> None:
 
 
 def _to_svg(chart: Chart) -> str:
-    # No backend is needed, and a notebook's, from another environment, would fail the import.
+    # Drawing SVG needs no backend. A backend inherited from a notebook in another environment would
+    # make the import fail.
     os.environ.pop("MPLBACKEND", None)
     try:
         from minikafka.experiments.report.charts import to_svg

@@ -1,6 +1,7 @@
-"""A flame graph of brokers from py-spy's samples.
+"""Draws a flame graph of brokers from py-spy's samples.
 
-py-spy's own picture cannot leave out the supervisor and the imports, which bury the load.
+py-spy's built-in flame graph cannot omit the supervisor process and the imports, which would hide
+the work under load.
 """
 
 import re
@@ -13,7 +14,7 @@ from operator import itemgetter
 from typing import Final
 
 Stacks = Counter[tuple[str, ...]]
-"""Sample counts by stack, outermost frame first."""
+"""The number of samples for each stack. A stack lists its outermost frame first."""
 
 _WIDTH: Final = 1_400
 _ROW_HEIGHT: Final = 20
@@ -24,7 +25,10 @@ _THREAD_ENTRY: Final = re.compile(r"\((asyncio/runners|concurrent/futures/thread
 
 
 def broker_stacks(folded: str) -> Stacks:
-    """What brokers did once they ran, from lines of `process;frame;frame count`."""
+    """Extract the stacks of running brokers from lines of the form `process;frame;frame count`.
+
+    Samples from other processes, from startup and from imports are dropped.
+    """
     stacks = Stacks()
     for line in folded.splitlines():
         stack, _, count = line.rpartition(" ")
@@ -38,7 +42,7 @@ def broker_stacks(folded: str) -> Stacks:
 
 
 def flame_graph_svg(title: str, stacks: Stacks) -> str:
-    """Callers are above what they call; `stacks` must not be empty."""
+    """Render the stacks as SVG, with callers above their callees. `stacks` must not be empty."""
     total = stacks.total()
     height = _TOP + _ROW_HEIGHT * max(map(len, stacks))
     parts = [
@@ -61,7 +65,7 @@ def flame_graph_svg(title: str, stacks: Stacks) -> str:
 
 
 def _boxes(stacks: Stacks) -> Iterator[tuple[str, int, int, int]]:
-    """(frame, depth, first sample, sample count) of each box."""
+    """Yield the frame, depth, first sample and sample count of each box in the graph."""
     ordered = sorted(stacks)
     for depth in range(max(map(len, ordered))):
         start = 0

@@ -1,4 +1,4 @@
-"""All pages as one HTML document that refers to no other file."""
+"""Renders all pages as one HTML document that does not depend on other files."""
 
 import re
 from base64 import b64encode
@@ -32,7 +32,7 @@ th { vertical-align: bottom }
 
 
 def document_html(pages: Sequence[Page], to_svg: Callable[[Chart], str]) -> str:
-    """The short answers, followed by the pages."""
+    """Return an HTML document with a list of the short answers, followed by the full pages."""
     parts = [
         '<!doctype html><html lang="en"><head><meta charset="utf-8">',
         '<meta name="viewport" content="width=device-width, initial-scale=1">',

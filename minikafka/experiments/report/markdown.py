@@ -1,4 +1,4 @@
-"""Pages as Markdown, for the documentation and for the terminal."""
+"""Renders pages and tables as Markdown, for the documentation and for the terminal."""
 
 import textwrap
 from collections.abc import Callable, Sequence
@@ -12,7 +12,7 @@ _WIDTH: Final = 100
 
 
 def index_markdown(pages: Sequence[Page]) -> str:
-    """The list of all questions with their short answers."""
+    """Return an index page that lists all questions with their short answers."""
     entries = "".join(f"- **[{page.title}]({page.name}.md)**\n  {page.summary}\n" for page in pages)
     return (
         f"# {TITLE}\n\n{entries}\n"
@@ -22,7 +22,10 @@ def index_markdown(pages: Sequence[Page]) -> str:
 
 
 def page_markdown(page: Page, link: Callable[[Chart], str] | None = None) -> str:
-    """`link` returns the path of a chart's picture; without it, charts are left out."""
+    """Render a page as Markdown.
+
+    `link` returns the path of a chart's image. If `link` is None, charts are omitted.
+    """
     parts = [f"# {page.title}", _fill(f"**{page.summary}**")]
     parts += [_block(block, link) for block in page.blocks]
     return "\n\n".join(filter(None, parts)) + "\n"

@@ -1,4 +1,7 @@
-"""The content of a page, independent of its format: the answer first, then the evidence."""
+"""Builds the content of a report page, independent of its output format.
+
+A page shows the answer first, followed by the measurements that support it.
+"""
 
 import math
 import shlex
@@ -18,21 +21,21 @@ _VERDICTS: Final = {True: "Holds", False: "DOES NOT HOLD", None: "Not measured"}
 
 @dataclass(frozen=True)
 class Heading:
-    """The title of a part of a page."""
+    """A section heading."""
 
     text: str
 
 
 @dataclass(frozen=True)
 class Notice:
-    """A reason to distrust the page."""
+    """A highlighted warning that the results may be incomplete or unreliable."""
 
     text: str
 
 
 @dataclass(frozen=True)
 class Code:
-    """A command or an example."""
+    """A code block with a command or an example."""
 
     text: str
     language: str
@@ -50,7 +53,10 @@ Block = str | Heading | Notice | Code | Items | Table | Chart
 
 @dataclass(frozen=True)
 class Page:
-    """`name` is for files and links. A block that is a string is a paragraph."""
+    """A page of a report.
+
+    `name` is used in file names and links. A string in `blocks` is a paragraph.
+    """
 
     name: str
     title: str
@@ -59,7 +65,7 @@ class Page:
 
 
 def page_of(result: Result) -> Page:
-    """The page of one experiment."""
+    """Build the report page for one experiment's result."""
     answer = result.answer()
     summary = _one_line(answer.summary)
     if answer.refuted:
@@ -71,7 +77,7 @@ def page_of(result: Result) -> Page:
 
 
 def load_notices(other_load_cores: float | None) -> list[Notice]:
-    """A notice if other programs disturbed a measurement in real time."""
+    """Return a warning if other programs used enough CPU to disturb real-time measurements."""
     if other_load_cores is None or other_load_cores < _BUSY_CORES:
         return []
     return [

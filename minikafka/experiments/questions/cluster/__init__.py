@@ -1,1 +1,1 @@
-"""Questions about brokers, replication and the quorum."""
+"""Experiments about brokers, replication and the controller quorum."""

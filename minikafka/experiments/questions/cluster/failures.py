@@ -1,4 +1,4 @@
-"""What stands still when a leader or a controller is lost, and whether there can be two leaders."""
+"""Measures the outage after a leader or controller fails, and the effect of a network partition."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
@@ -89,7 +89,8 @@ async def _split(world: World) -> list[Row]:
     await asyncio.sleep(2)
     two_leaders_s = 0.0
     with world.split(old_side, [host for host in world.loop.machines if host not in old_side]):
-        await asyncio.sleep(_SAMPLE_S)  # until the writers have noted earlier acknowledgements
+        # Let the writers record the acknowledgements that arrived before the split.
+        await asyncio.sleep(_SAMPLE_S)
         before = [len(writer.acknowledged) for writer in writers]
         for _ in range(round(_OUTAGE_S / _SAMPLE_S) - 1):
             await asyncio.sleep(_SAMPLE_S)
@@ -111,7 +112,7 @@ async def _split(world: World) -> list[Row]:
 
 
 def explain(outages: Table, split: Table) -> Answer:
-    """Separate the data path from the metadata path."""
+    """Build the answer, which compares the effects on writes and on metadata changes."""
     stopped, killed, silent, *controllers = map(outages.row, _FAULTS)
     controller_killed, controller_silent, no_quorum = controllers
     careless, careful = split.row("old side, acks=1"), split.row("old side, acks=all")

@@ -1,4 +1,4 @@
-"""Where leaders are after a restart, with and without automatic rebalancing."""
+"""Measures leader distribution after a broker restart, with and without automatic rebalancing."""
 
 import asyncio
 import math
@@ -63,7 +63,7 @@ async def _restart(world: World) -> list[Row]:
 
 
 def explain(leaders: Table) -> Answer:
-    """Find the moments at which the broker is in sync and at which it leads again."""
+    """Build the answer from the times at which the restarted broker is in sync and leads again."""
     automatic, manual = leaders.row("true", _END_S), leaders.row("false", _END_S)
 
     def first_s(**state: float) -> Figure:

@@ -1,4 +1,4 @@
-"""What partitions cost, and how many consumers they keep busy."""
+"""Measures the cost of many partitions, and how many consumers a topic can keep busy."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -25,7 +25,7 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 _COUNTS: Final = (1, 10, 100, 1_000, 10_000)
 _TIMEOUT_S: Final = 120
 _PER_TOPIC: Final = 1_000
-"""A controller refuses a topic that takes more than 10,000 records."""
+"""The most partitions per topic. A controller rejects a topic that needs over 10,000 records."""
 
 
 @measurement(
@@ -84,7 +84,8 @@ async def _rebalance_s(target: Target, topic: str) -> float:
 
     async with target.group() as group, AsyncExitStack() as members, asyncio.timeout(_TIMEOUT_S):
         await join("b")
-        return await join("a")  # sorts first, so it gets a partition even if there is only one
+        # "a" sorts first, so it gets a partition even if the topic has only one.
+        return await join("a")
 
 
 @measurement(Venue.TEST_KIT, {"partitions": "partitions", "failover_s": "failover (s)"})
@@ -151,7 +152,7 @@ async def _work_off(world: World, count: int) -> Row:
 
 
 def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
-    """Set the gain in consumers against the costs at the largest count that was run."""
+    """Build the answer, which weighs consumer parallelism against the cost of many partitions."""
     most, most_failed = cost.largest("partitions"), failover.largest("partitions")
     few, many = cost.row(10), cost.row(most)
     fast, slow = failover.row(10).failover_s, failover.row(most_failed).failover_s

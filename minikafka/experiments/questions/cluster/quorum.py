@@ -1,4 +1,4 @@
-"""An election and a commit of the metadata quorum, recorded from its state machines."""
+"""Records the messages of a leader election and of a commit in the controller quorum."""
 
 import asyncio
 from collections.abc import Iterator
@@ -100,7 +100,7 @@ async def _commit(world: World) -> list[Row]:
 
 
 def explain(election: Table, commit: Table) -> Answer:
-    """Time the phases, and count the copies at the moment of the commit."""
+    """Build the answer from the election's timing and the number of copies at the commit."""
     asked, leads = _moments(election, "pre-vote"), _moments(election, "leads")
     granted = _moments(election, "granted")
     committed_ms = _moments(commit, "commits")[0]

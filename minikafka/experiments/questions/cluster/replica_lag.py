@@ -1,4 +1,4 @@
-"""replica.lag.time.max.ms under bursts, and with a follower that cannot keep up."""
+"""Measures the effect of `replica.lag.time.max.ms` under bursts and with a slow follower."""
 
 import asyncio
 from collections.abc import Iterator
@@ -78,7 +78,7 @@ async def _watch_isr(world: World, load: str) -> Row:
 
 
 def explain(lag: Table) -> Answer:
-    """Show what each end of the range costs."""
+    """Build the answer, which shows the drawbacks of a short limit and of a long limit."""
     nervous, calm, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
     short, medium, long = (lag.row("slow follower", limit).gap_s for limit in _LIMITS_MS)
     return Answer(

@@ -1,4 +1,4 @@
-"""What replicas cost, and what batching, compression and reading from followers give back."""
+"""Measures the cost of replicas, and the savings from batching, compression and follower reads."""
 
 from collections.abc import AsyncIterator, Iterator
 from typing import Final, Literal, NamedTuple
@@ -111,7 +111,7 @@ async def _count_bytes(world: World, setup: _Setup) -> Row:
 
 
 def explain(cost: Table, network: Table) -> Answer:
-    """Compare three replicas with one, and then each remedy with the step before."""
+    """Build the answer, which compares three replicas with one and then adds each optimization."""
     one, three = cost.row(1), cost.row(3)
     single, _, triple, batched, compressed, nearby = map(network.row, _SETUPS)
     return Answer(

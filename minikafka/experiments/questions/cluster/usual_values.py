@@ -1,4 +1,4 @@
-"""The reasons behind the values that every guide recommends, each put to the test."""
+"""Tests the commonly recommended replica counts, in-flight limit and heartbeat interval."""
 
 import asyncio
 from collections.abc import Iterator
@@ -39,7 +39,7 @@ async def _kill_in_turn(world: World, count: int, min_isr: int) -> Row:
     await world.create_topic(replicas=count, configs={"min.insync.replicas": str(min_isr)})
     isr_sizes = []
     async with Producer(world.bootstrap, delivery_timeout_ms=3_000) as producer:
-        with suppress(DeliveryTimeout):  # the end that is being looked for
+        with suppress(DeliveryTimeout):  # The measurement ends at the first write that times out.
             for victim in range(count, 0, -1):
                 await producer.send(TOPIC, b"probe")
                 isr_sizes.append(len(world.led_by(1)[0].isr))
@@ -88,7 +88,7 @@ async def _freeze_repeatedly(world: World, interval_ms: int) -> int:
 
 
 def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
-    """Check each rule against its neighbors."""
+    """Build the answer, which compares each recommended value with nearby values."""
     usual = replicas.row("3 / 2")
     safe = [row["setup"] for row in replicas.rows if row["tolerated"] and float(row["copies"]) > 1]
     window = in_flight.where(response="recognized").largest("age")

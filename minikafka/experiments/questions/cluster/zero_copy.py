@@ -1,4 +1,4 @@
-"""Three ways from a file to a socket, with a warm and a cold page cache, and what TLS costs."""
+"""Compares read/write, mmap and sendfile with a warm and a cold page cache, and measures TLS."""
 
 from collections.abc import AsyncIterator, Iterator
 from itertools import product
@@ -71,7 +71,7 @@ async def broker(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(calls: Table, broker: Table) -> Answer:
-    """Compare sendfile with copying, for large and small responses."""
+    """Build the answer, which compares sendfile with copying for large and small responses."""
     copied, mapped, direct = (calls.row("warm", 1_024, method) for method in METHODS)
     small_copied, _, small_direct = (calls.row("warm", 4, method) for method in METHODS)
     cold_copied, _, cold_direct = (calls.row("cold", 1_024, method) for method in METHODS)

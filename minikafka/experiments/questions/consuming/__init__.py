@@ -1,1 +1,1 @@
-"""Questions about consumer groups."""
+"""Experiments about consumer groups and share groups."""

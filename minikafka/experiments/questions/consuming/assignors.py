@@ -1,4 +1,4 @@
-"""The built-in assignors and KIP-848 under changes of membership, and two custom assignors."""
+"""Compares the built-in assignors and KIP-848 when a member leaves, and tests custom assignors."""
 
 import inspect
 import math
@@ -43,7 +43,7 @@ def departure(options: Options) -> Iterator[Row]:
 async def _leave(world: World, size: int, protocol: Mapping[str, Any]) -> Row:
     topics = dict.fromkeys(("orders", "payments"), math.ceil(1.5 * size))
     group = Group(world, topics)
-    # Member ids begin with the client id, which fixes their order.
+    # A member id starts with the client id, so these names determine the order of the members.
     names = [f"member-{number:03}" for number in range(size)]
     await group.form({name: {**protocol, "client_id": name} for name in names})
     await group.leave(names[size // 3])
@@ -93,7 +93,7 @@ async def _overload(world: World, case: str, name: str) -> float:
 
 
 def explain(departure: Table, custom: Table) -> Answer:
-    """Compare the assignors in the largest group."""
+    """Build the answer, which compares the assignors in the largest group."""
     ranged, robin, sticky, cooperative, modern = (departure.row(200, name) for name in PROTOCOLS)
     usual = [custom.row(case, "cooperative-sticky").overload for case in (_MACHINES, _PARTITIONS)]
     own = [custom.row(case, "custom").overload for case in (_MACHINES, _PARTITIONS)]

@@ -7,7 +7,7 @@ from minikafka_client.assignors import Assignment, Assignor, Counts, Members
 
 
 def by_capacity(capacity: int) -> Assignor:
-    """Each member announces its capacity and gets partitions in proportion."""
+    """Return an assignor that gives each member partitions in proportion to its capacity."""
 
     def assign(members: Members, counts: Counts) -> Assignment:
         capacities = {name: int(each.user_data or 1) for name, each in members.items()}
@@ -22,7 +22,7 @@ def by_capacity(capacity: int) -> Assignor:
 
 
 def by_traffic(traffic: Mapping[TopicPartition, float]) -> Assignor:
-    """Deal out the busiest partitions first, each to the member with the least load."""
+    """Return an assignor that gives the busiest partitions to the least loaded members first."""
 
     def assign(members: Members, counts: Counts) -> Assignment:
         partitions = [TopicPartition(topic, n) for topic in counts for n in range(counts[topic])]

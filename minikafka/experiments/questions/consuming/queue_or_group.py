@@ -1,4 +1,4 @@
-"""The same jobs through a share group and through a consumer group."""
+"""Compares how a share group and a consumer group handle slow and failing jobs."""
 
 import asyncio
 import logging
@@ -33,7 +33,7 @@ _SETUPS: Final = {
 
 
 class _Jobs:
-    """Writes the jobs, works them off, and notes when. A record's value is its job's number."""
+    """Produces and handles the jobs, and records their timing. A record's value is a job number."""
 
     def __init__(self, world: World, load: str) -> None:
         self._world = world
@@ -73,7 +73,7 @@ class _Jobs:
             raise ValueError("this job is poisonous, and now given up")
 
     async def figures(self) -> Row:
-        """When all jobs are finished or given up."""
+        """Wait until every job has finished or failed permanently, and return the results."""
         await self._all_finished.wait()
         waits_ms = sorted(1000 * each for each in self._waits_s)
         return {
@@ -101,7 +101,8 @@ def waits(options: Options) -> Iterator[Row]:
     dead-letter topic. Each worker does one job at a time; it is a `Service` that keeps the order of
     its partitions, or a `ShareService`. A wait lasts from the write of an ordinary job until its
     handler begins."""
-    logger = logging.getLogger("minikafka_client.service")  # It tells of every dead letter.
+    # This logger would report every record that goes to the dead-letter topic.
+    logger = logging.getLogger("minikafka_client.service")
     level = logger.level
     logger.setLevel(logging.CRITICAL)
     try:
@@ -139,7 +140,7 @@ async def _work(world: World, load: str, kind: str, worker_count: int) -> Row:
 
 
 def explain(waits: Table) -> Answer:
-    """Say whom a slow or poisonous job holds up, and what the queue gives up for it."""
+    """Build the answer, which weighs the queue's shorter delays against its loss of ordering."""
     even, slow, poisonous = (
         {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _POISONOUS)
     )

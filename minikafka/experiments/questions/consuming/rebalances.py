@@ -1,4 +1,4 @@
-"""Static membership, timeouts and incremental protocols under four kinds of trouble."""
+"""Compares static membership, session timeouts and rebalance protocols in four disruptions."""
 
 import asyncio
 from collections.abc import Iterator, Mapping
@@ -76,7 +76,7 @@ async def _disturb(world: World, trouble: str, setup: str) -> Row:
 
 
 def explain(troubles: Table) -> Answer:
-    """Name the remedy for each trouble, and its price."""
+    """Build the answer, which names the remedy for each disruption and its drawback."""
     restart, slow, flapping, crash = (
         {setup: troubles.row(trouble, setup) for setup in _SETUPS} for trouble in _TROUBLES
     )

@@ -1,4 +1,4 @@
-"""Why a member computes the assignment in the classic protocol, and what KIP-848 changed."""
+"""Records how partitions are assigned in the classic group protocol and in KIP-848."""
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
@@ -101,7 +101,7 @@ def _describe_response(response: Message) -> str:
 
 
 def explain(classic: Table, modern: Table) -> Answer:
-    """Find in each transcript where the assignment comes from."""
+    """Build the answer, which shows where each protocol computes the assignment."""
     plans = classic.where(message="SyncGroup with plan").distinct("sender")
     joiners = classic.where(message="JoinGroup").distinct("sender")
     steps = [(row["sender"], row["receiver"]) for row in modern.rows if "," in str(row["message"])]

@@ -1,1 +1,1 @@
-"""Questions about producers."""
+"""Experiments about producers."""

@@ -1,4 +1,4 @@
-"""acks and min.insync.replicas: their price, and the records that are lost without them."""
+"""Measures the latency, throughput and data loss for values of `acks` and `min.insync.replicas`."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Mapping
@@ -89,7 +89,7 @@ async def _kill_leader(world: World, followers: str, min_isr: int) -> list[Row]:
 
 
 def explain(speed: Table, loss: Table) -> Answer:
-    """Set the losses against the price."""
+    """Build the answer, which weighs lost records against latency and throughput."""
     one, everyone = speed.row("1", 2), speed.row("all", 2)
     lost = {acks: loss.row(_IN_SYNC, acks, 2).lost for acks in _ACKS}
     alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))

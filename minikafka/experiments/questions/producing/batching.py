@@ -1,4 +1,4 @@
-"""linger.ms and batch.size, for a stream of tiny records and for large ones in bulk."""
+"""Measures `linger.ms` and `batch.size` for a stream of tiny records and for bulk writes."""
 
 from collections.abc import AsyncIterator
 from itertools import product
@@ -64,7 +64,7 @@ async def bulk(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(sensors: Table, bulk: Table) -> Answer:
-    """Compare no lingering, a little, and the extreme."""
+    """Build the answer, which compares small, moderate and extreme values of both settings."""
     none, five, twenty, extreme = (sensors.row(ms, _HUGE_BATCH) for ms in (0, 5, 20, 100))
     small, large, huge = (bulk.row(0, size) for size in (_DEFAULT_BATCH, 262_144, _HUGE_BATCH))
     lingering = bulk.row(100, _HUGE_BATCH)

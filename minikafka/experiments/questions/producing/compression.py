@@ -1,4 +1,4 @@
-"""Compression by codec and kind of data, and who pays for it."""
+"""Measures the compression ratio and CPU cost of each codec on three kinds of data."""
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
@@ -63,7 +63,7 @@ async def codecs(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(codecs: Table) -> Answer:
-    """Compare the codecs on JSON, and the kinds of data under zstd."""
+    """Build the answer, which compares the codecs on JSON and the kinds of data with zstd."""
     none, lz4, _, zstd, gzip = (codecs.row("JSON", codec) for codec in _CODECS)
     late, noise = codecs.row("JSON", _AT_BROKER), codecs.where(data="random").largest("ratio")
     json = codecs.where(data="JSON")

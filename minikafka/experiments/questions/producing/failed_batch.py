@@ -1,4 +1,4 @@
-"""What becomes of the batches in flight behind one that the broker refuses."""
+"""Shows what happens to in-flight batches when the broker rejects an earlier batch."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -67,7 +67,7 @@ async def outcomes(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(transcript: Table, outcomes: Table) -> Answer:
-    """Read the logs that each kind of error leaves."""
+    """Build the answer from the order of the log after each kind of error."""
     logs = {(row["error"], row["idempotence"]): row["log"] for row in outcomes.rows}
     kept, swapped, gap = logs["retriable", "on"], logs["retriable", "off"], logs["final", "on"]
     refusals = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows

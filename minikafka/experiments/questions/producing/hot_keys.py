@@ -1,4 +1,4 @@
-"""How keys spread over partitions, and what adding partitions does to their order."""
+"""Measures how keys spread over partitions, and how adding partitions affects their order."""
 
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
@@ -97,7 +97,7 @@ def _percent_different(one: Sequence[int], other: Sequence[int]) -> float:
 
 
 def explain(skew: Table, growth: Table) -> Answer:
-    """Show that more partitions neither cure a hot key nor come for free."""
+    """Build the answer, which shows the skew of hot keys and the risk of adding partitions."""
     hot, even, null = (skew.row(keys, 48) for keys in ("Zipf", "uniform", "null"))
     one_more, doubled = growth.row("12 to 13"), growth.row("12 to 24")
     return Answer(

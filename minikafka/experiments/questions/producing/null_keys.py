@@ -1,4 +1,4 @@
-"""Why a record needs no key, and how a null key differs from an empty one."""
+"""Compares the batching and partitioning of records with null, empty and unique keys."""
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
@@ -61,7 +61,7 @@ async def _write_compacted(target: Target, key: bytes | None) -> str:
 
 
 def explain(keys: Table) -> Answer:
-    """Compare no key with the two things that people send instead."""
+    """Build the answer, which compares null keys with empty and unique keys."""
     null, empty, unique = map(keys.row, _KEYS)
     refusals = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
     return Answer(

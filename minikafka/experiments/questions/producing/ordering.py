@@ -1,4 +1,4 @@
-"""Requests in flight and idempotence: throughput, and swaps and duplicates after retries."""
+"""Measures how in-flight requests and idempotence affect throughput, ordering and duplicates."""
 
 from collections.abc import AsyncIterator, Sequence
 from itertools import accumulate, product
@@ -71,8 +71,10 @@ async def _write_through_faults(kafka: Cluster, producer: Producer, topic: str, 
 
 
 def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
-    """Compare a log with `range(sent)`. A record is overtaken if its first copy follows a later
-    record."""
+    """Count the reordered, duplicated and missing records of a log that should be `range(sent)`.
+
+    A record counts as reordered if its first copy comes after a record that was sent later.
+    """
     firsts = list(dict.fromkeys(stored))
     return {
         "swaps": sum(n < newest for n, newest in zip(firsts, accumulate(firsts, max), strict=True)),
@@ -82,7 +84,7 @@ def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
 
 
 def explain(retries: Table) -> Answer:
-    """Compare the two ways to keep order with not keeping it."""
+    """Build the answer, which compares idempotence, one request in flight, and neither."""
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
         summary="""Not with idempotence: it keeps order and removes duplicates at full speed.
