@@ -3,5 +3,7 @@
 import sys
 from pathlib import Path
 
+RESULTS = Path(__file__).with_name("results")
+
 # The benchmarks start brokers with the test harness, which is not an installed package.
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))

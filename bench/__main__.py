@@ -16,7 +16,7 @@ from pathlib import Path
 from harness import apache
 from harness.broker import Software
 
-from bench import everyday, report
+from bench import RESULTS, everyday, report
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE, FIRST_WARM_UP_FACTOR, BrokerComparison, Results
 from bench.everyday.load import Load, cold_notices, runnable
@@ -31,6 +31,7 @@ from minikafka.experiments.errors import missing_extra
 from minikafka.experiments.experiment import Experiment, Options
 from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.files import write_html
+from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.runner import (
     describe_plan,
@@ -39,7 +40,6 @@ from minikafka.experiments.runner import (
     run_all,
 )
 
-RESULTS = Path(__file__).with_name("results")
 PAGE = RESULTS / "report.html"
 # These are estimates of one round's duration on two idle cores, for an everyday load and for a
 # scenario. The estimate for a scenario includes its share of the warm-up.
@@ -221,11 +221,11 @@ def main() -> int:
     sections = [section for section in both if section.scenarios]
     measured = [each for section in sections for each in section.scenarios]
     for section in sections:
-        print(f"\n{section.title}\n\n{report.table(section.scenarios, results, names)}")
-    path = report.write_json(measured, results, names, RESULTS)
+        table = report.table(section.scenarios, results, names)
+        print(f"\n{section.title}\n\n{table_markdown(table)}")
+    path = report.write_json(measured, results, names)
     notices = left_out + cold_notices(loads, results)
-    closing = f"Medians of {options.rounds} rounds; every round is in {path}"
-    print("", *notices, closing, sep="\n", flush=True)
+    print("", *notices, report.closing_line(options.rounds, path), sep="\n", flush=True)
     if options.report:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
         page = comparison_page(sections, results, names, command, other_load.cores(), notices)

@@ -11,9 +11,9 @@ from typing import Generic
 
 from harness.broker import PROJECT, RunningBroker, Software
 
-from bench import accounting
 from bench.scenario import Brokers, Figures, Work
 from minikafka.experiments.lab import machine_memory
+from minikafka.experiments.lab.meters import Stopwatch
 
 # Maps a scenario name and then a contestant name to the figures of each round.
 Results = dict[str, dict[str, list[Figures]]]
@@ -142,9 +142,10 @@ class Comparison(ABC, Generic[Brokers]):
     def _unreported_round(self, scenario: Work[Brokers], brokers: Brokers) -> float:
         """Run a warm-up round, and return the share of broker CPU spent on JIT compilation."""
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
-        with accounting.spending(self._pids(brokers)) as spent:
-            scenario.run(brokers)
-        return spent.compiling_s / spent.total_s
+        watch = Stopwatch(self._pids(brokers))
+        scenario.run(brokers)
+        usage = watch.read()
+        return usage.compiling_s / usage.broker_cpu_s
 
     def _floor_round(self, scenario: Work[Brokers]) -> None:
         if type(scenario).run_floor is Work.run_floor:

@@ -42,9 +42,8 @@ def comparison_page(
         "taken in each round. `bench/README.md` describes the scenarios.",
     ]
     for section in sections:
-        rows = report.rows(section.scenarios, results, names)
         blocks += [Heading(section.title), section.introduction]
-        blocks.append(Table({key: key for key in rows[0]}, [dict(row) for row in rows]))
+        blocks.append(report.table(section.scenarios, results, names))
         blocks += _cpu_charts(section.scenarios, results)
     blocks += [
         Heading("Repeat it"),

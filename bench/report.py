@@ -13,8 +13,12 @@ from pathlib import Path
 
 from harness import apache
 
+from bench import RESULTS
 from bench.comparison import BASELINE, FLOOR, Results
 from bench.scenario import Figure, Figures, Reported
+from minikafka.experiments.lab.meters import cpu_model
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import Table, text_table
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -100,16 +104,22 @@ def rows(
     return found
 
 
-def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> str:
-    """Format the results as an aligned Markdown table. `scenarios` must not be empty."""
-    found = rows(scenarios, results, names)
-    lines = [list(found[0]), *(list(row.values()) for row in found)]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    lines.insert(1, ["-" * width for width in widths])
-    return "\n".join(
-        "| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + " |"
-        for row in lines
-    )
+def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> Table:
+    """Return the results as a table. `scenarios` must not be empty."""
+    return text_table(rows(scenarios, results, names))
+
+
+def print_and_save(
+    scenarios: Sequence[Reported], results: Results, names: Sequence[str], prefix: str = ""
+) -> None:
+    """Print the table of results, and save all rounds in a JSON file whose name has `prefix`."""
+    print(table_markdown(table(scenarios, results, names)))
+    path = write_json(scenarios, results, names, prefix)
+    print(f"\n{closing_line(len(results[scenarios[0].name][names[0]]), path)}")
+
+
+def closing_line(rounds: int, path: Path) -> str:
+    return f"Each figure is the median of {rounds} round(s). All rounds are saved in {path}"
 
 
 def missed(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> int:
@@ -124,24 +134,12 @@ def _package(name: str) -> str | None:
 
 
 def write_json(
-    scenarios: Sequence[Reported],
-    results: Results,
-    names: Sequence[str],
-    directory: Path,
-    prefix: str = "",
+    scenarios: Sequence[Reported], results: Results, names: Sequence[str], prefix: str = ""
 ) -> Path:
     """Write all rounds, their medians and a description of the machine to a new JSON file."""
-    cpu_model = next(
-        (
-            line.partition(":")[2].strip()
-            for line in Path("/proc/cpuinfo").read_text().splitlines()
-            if line.startswith("model name")
-        ),
-        platform.machine(),
-    )
     document = {
         "at": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
-        "machine": {"cpu": cpu_model, "cores": cpu_count(), "system": platform.platform()},
+        "machine": {"cpu": cpu_model(), "cores": cpu_count(), "system": platform.platform()},
         "versions": {
             "python": sys.version.split()[0],
             "apache kafka": apache.VERSION,
@@ -174,7 +172,7 @@ def write_json(
             for scenario in scenarios
         },
     }
-    directory.mkdir(parents=True, exist_ok=True)
-    path = directory / f"{prefix}{time.strftime('%Y%m%d-%H%M%S')}.json"
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    path = RESULTS / f"{prefix}{time.strftime('%Y%m%d-%H%M%S')}.json"
     path.write_text(json.dumps(document, indent=1) + "\n")
     return path

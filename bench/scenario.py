@@ -1,9 +1,6 @@
 """The base classes of benchmark scenarios, and the figures that they report."""
 
-import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar, Generic, Protocol, TypeVar
@@ -11,8 +8,7 @@ from typing import ClassVar, Generic, Protocol, TypeVar
 from harness.broker import RunningBroker
 from harness.cluster import RunningCluster
 
-from bench import accounting
-from bench.floor import Floor
+from minikafka.experiments.lab.meters import Usage
 
 Figures = dict[str, float]
 Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
@@ -89,42 +85,14 @@ class Scenario(Work[RunningBroker]):
     warm_up_rounds: ClassVar[int] = 3
 
 
-class Stopwatch:
-    """What passed between the start and the end of a measurement."""
-
-    def __init__(self) -> None:
-        self.elapsed_s = 0.0
-        self.broker = accounting.Cpu(0, 0)
-        self.client_s = 0.0
-        self.others_s = 0.0
-        self.page_faults = 0
-
-    def per_gb(self, value_bytes: int) -> Figures:
-        """The usual figures of a scenario that moves bytes (GB and MB are powers of ten)."""
-        gigabytes = value_bytes / 1e9
-        return {
-            "cpu_s_per_gb": self.broker.total_s / gigabytes,
-            "user_s_per_gb": self.broker.user_s / gigabytes,
-            "mb_per_s": value_bytes / 1e6 / self.elapsed_s,
-            "client_cpu_s_per_gb": self.client_s / gigabytes,
-            "page_faults_per_mb": self.page_faults / value_bytes * 1e6,
-            "other_cores_busy": self.others_s / self.elapsed_s,
-        }
-
-
-@contextmanager
-def measured(broker: RunningBroker | Floor) -> Iterator[Stopwatch]:
-    """Measure what the body costs the broker, this client, and whatever else is running."""
-    watch = Stopwatch()
-    faults_before = accounting.page_faults(broker.pid)
-    broker_before = accounting.cpu(broker.pid)
-    machine_before = accounting.machine_busy_s()
-    client_before = time.process_time()
-    started = time.perf_counter()
-    yield watch
-    watch.elapsed_s = time.perf_counter() - started
-    watch.client_s = time.process_time() - client_before
-    watch.broker = accounting.cpu(broker.pid).since(broker_before)
-    watch.page_faults = accounting.page_faults(broker.pid) - faults_before
-    busy_s = accounting.machine_busy_s() - machine_before
-    watch.others_s = max(0.0, busy_s - watch.client_s - watch.broker.total_s)
+def per_gb(usage: Usage, value_bytes: int) -> Figures:
+    """Return the figures of a round that transferred `value_bytes`. Units are powers of ten."""
+    gigabytes = value_bytes / 1e9
+    return {
+        "cpu_s_per_gb": usage.broker_cpu_s / gigabytes,
+        "user_s_per_gb": usage.broker_user_s / gigabytes,
+        "mb_per_s": value_bytes / 1e6 / usage.elapsed_s,
+        "client_cpu_s_per_gb": usage.client_cpu_s / gigabytes,
+        "page_faults_per_mb": usage.page_faults / value_bytes * 1e6,
+        "other_cores_busy": usage.other_cores,
+    }

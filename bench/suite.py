@@ -6,7 +6,7 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import RESULTS, contestants
+from bench.__main__ import contestants
 from bench.comparison import BrokerComparison
 from bench.scenario import Scenario
 
@@ -32,6 +32,5 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
             # Run each fresh scenario separately, so that it gets empty storage.
             contest.run([scenario])
     names = list(competing)
-    print(report.table(chosen, contest.results, names))
-    print(f"\nEvery round is in {report.write_json(chosen, contest.results, names, RESULTS)}")
+    report.print_and_save(chosen, contest.results, names)
     return 1 if options.strict and report.missed(chosen, contest.results, names) else 0

@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import BASELINE_HELP, RESULTS, contestants
+from bench.__main__ import BASELINE_HELP, contestants
 from bench.cluster.comparison import ClusterComparison
 from bench.cluster.failover import KillController, KillFollower, KillLeader
 from bench.cluster.partitions import ReplicatedPartitions
@@ -66,9 +66,7 @@ def main() -> int:
         with machine_awake():
             contest.run(chosen)
     shown = list(competing)
-    print(report.table(chosen, contest.results, shown))
-    path = report.write_json(chosen, contest.results, shown, RESULTS, prefix="cluster-")
-    print(f"\nMedians of {options.rounds} rounds; every round is in {path}")
+    report.print_and_save(chosen, contest.results, shown, prefix="cluster-")
     return 1 if options.strict and report.missed(chosen, contest.results, shown) else 0
 
 

@@ -7,9 +7,10 @@ from typing import ClassVar
 from harness.cluster import RunningCluster
 from harness.peer import Peer, Topic, batch_of
 
-from bench.cluster.scenario import ClusterScenario, cpu_s, resident_mb
+from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures
 from bench.storage import traffic
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 _PER_TOPIC = traffic.PARTITIONS_PER_TOPIC
 _PER_REQUEST = 100
@@ -37,7 +38,7 @@ class ReplicatedPartitions(ClusterScenario):
 
     def run(self, cluster: RunningCluster) -> Figures:
         cluster.start()
-        before, started = cpu_s(cluster.nodes), time.monotonic()
+        before, started = cpu_s(pids_of(cluster.nodes)), time.monotonic()
         for name in self._names:
             self._create(cluster, name)
         self._until(cluster, in_sync=3)
@@ -46,8 +47,8 @@ class ReplicatedPartitions(ClusterScenario):
         self._produce_to_each(cluster)
         figures |= {
             "produced_s": time.monotonic() - started,
-            "cpu_s": cpu_s(cluster.nodes) - before,
-            "rss_mb": resident_mb(cluster.nodes),
+            "cpu_s": cpu_s(pids_of(cluster.nodes)) - before,
+            "rss_mb": resident_mb(pids_of(cluster.nodes)),
         }
         victim = cluster.others(cluster.controller())[0]
         started = time.monotonic()
@@ -58,7 +59,7 @@ class ReplicatedPartitions(ClusterScenario):
         victim.spawn()
         self._until(cluster, in_sync=3)
         figures["back_s"] = time.monotonic() - started
-        figures["rss_after_mb"] = resident_mb(cluster.nodes)
+        figures["rss_after_mb"] = resident_mb(pids_of(cluster.nodes))
         return figures
 
     def _create(self, cluster: RunningCluster, name: str) -> None:

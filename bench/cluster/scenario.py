@@ -1,15 +1,12 @@
 """The base class of cluster scenarios, and helpers that create and delete their topics."""
 
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import count
 
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.wire import AnswerError
 
-from bench import accounting
 from bench.floor import Floor
 from bench.scenario import Work
 from minikafka.protocol.errors import ErrorCode
@@ -70,33 +67,5 @@ def delete_topics(cluster: RunningCluster, *topics: str) -> None:
     cluster.until("their files to go", removed)
 
 
-def cpu_s(nodes: Sequence[Node | Floor]) -> float:
-    return sum(accounting.cpu(node.pid).total_s for node in nodes)
-
-
-def resident_mb(nodes: list[Node]) -> float:
-    return sum(accounting.resident_bytes(node.pid) for node in nodes) / 1e6
-
-
-class Watch:
-    """What passed between the start and the end of a measurement."""
-
-    def __init__(self) -> None:
-        self.elapsed_s = 0.0
-        self.brokers_s = 0.0
-        self.client_s = 0.0
-        self.others_s = 0.0
-
-
-@contextmanager
-def measured(nodes: Sequence[Node | Floor]) -> Iterator[Watch]:
-    """Measure what the body costs all nodes together, this client, and whatever else runs."""
-    watch = Watch()
-    brokers, machine = cpu_s(nodes), accounting.machine_busy_s()
-    client, started = time.process_time(), time.perf_counter()
-    yield watch
-    watch.elapsed_s = time.perf_counter() - started
-    watch.client_s = time.process_time() - client
-    watch.brokers_s = cpu_s(nodes) - brokers
-    busy_s = accounting.machine_busy_s() - machine
-    watch.others_s = max(0.0, busy_s - watch.client_s - watch.brokers_s)
+def pids_of(nodes: Sequence[Node | Floor]) -> list[int]:
+    return [node.pid for node in nodes]

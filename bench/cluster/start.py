@@ -7,8 +7,9 @@ from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.peer import Topic, batch_of
 
-from bench.cluster.scenario import ClusterScenario, cpu_s, resident_mb
+from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 _TOPIC = "first"
@@ -38,17 +39,17 @@ class StartUp(ClusterScenario):
         while not self._produced(cluster):
             assert time.monotonic() < deadline, "nothing is acknowledged"
             time.sleep(_RETRY_S)
-        first_s, spent_s = time.monotonic() - started, cpu_s(cluster.nodes)
+        first_s, spent_s = time.monotonic() - started, cpu_s(pids_of(cluster.nodes))
         cluster.wait_unfenced()
         cluster.wait_in_sync(_TOPIC)
         time.sleep(1)
-        before = cpu_s(cluster.nodes)
+        before = cpu_s(pids_of(cluster.nodes))
         time.sleep(_IDLE_S)
         return {
             "first_s": first_s,
             "cpu_s": spent_s,
-            "rss_mb": resident_mb(cluster.nodes),
-            "idle_cpu": (cpu_s(cluster.nodes) - before) / _IDLE_S * 1000,
+            "rss_mb": resident_mb(pids_of(cluster.nodes)),
+            "idle_cpu": (cpu_s(pids_of(cluster.nodes)) - before) / _IDLE_S * 1000,
         }
 
     def _produced(self, cluster: RunningCluster) -> bool:

@@ -14,8 +14,9 @@ from harness.cluster_node import Node
 from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
 
 from bench import client, floor, frames
-from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, measured, resident_mb
+from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, pids_of
 from bench.scenario import Figure, Figures
+from minikafka.experiments.lab.meters import Stopwatch, resident_mb
 
 _RECORD_BYTES = 1024
 _IN_FLIGHT = 8
@@ -53,7 +54,7 @@ class ProduceReplicated(ClusterScenario):
         produce = frames.produce(roles.topic, _RECORD_BYTES, self._records, _now_ms(), acks=-1)
         figures = self._measure([roles.leader, roles.follower, roles.controller], produce)
         delete_topics(cluster, roles.topic)
-        return figures | {"rss_mb": resident_mb(cluster.nodes)}
+        return figures | {"rss_mb": resident_mb(pids_of(cluster.nodes))}
 
     def run_floor(self, directory: Path) -> Figures:
         produce = frames.produce(self.name, _RECORD_BYTES, self._records, 0)
@@ -64,14 +65,15 @@ class ProduceReplicated(ClusterScenario):
         count = -(-self._total_bytes // produce.value_bytes)
         with client.connect(nodes[0].host, nodes[0].port) as connection:
             client.produce_pipelined(connection, produce, 20, _IN_FLIGHT)
-            with measured(nodes) as watch:
-                client.produce_pipelined(connection, produce, count, _IN_FLIGHT)
+            watch = Stopwatch(pids_of(nodes))
+            client.produce_pipelined(connection, produce, count, _IN_FLIGHT)
+            usage = watch.read()
         gigabytes = count * produce.value_bytes / 1e9
         return {
-            "cpu_s_per_gb": watch.brokers_s / gigabytes,
-            "mb_per_s": gigabytes * 1000 / watch.elapsed_s,
-            "client_cpu_s_per_gb": watch.client_s / gigabytes,
-            "others": watch.others_s / watch.elapsed_s,
+            "cpu_s_per_gb": usage.broker_cpu_s / gigabytes,
+            "mb_per_s": gigabytes * 1000 / usage.elapsed_s,
+            "client_cpu_s_per_gb": usage.client_cpu_s / gigabytes,
+            "others": usage.other_cores,
         }
 
 

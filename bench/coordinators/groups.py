@@ -7,8 +7,9 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, framed
 
 from bench.coordinators.traffic import GROUP, find_coordinator, until_served
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 PARTITIONS = 12
@@ -88,16 +89,17 @@ class Heartbeats(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         sent = [(each.peer.socket, framed(each.request(), 1)) for each in self._groups[broker]]
-        with measured(broker) as watch:
-            for _ in range(self.TURNS):
-                for connection, frame in sent:
-                    connection.send(frame)
-                for connection, _ in sent:
-                    answer = connection.recv(256)
-                    assert int.from_bytes(answer[:4]) == len(answer) - 4, answer
-                    assert answer[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", answer
+        watch = Stopwatch([broker.pid])
+        for _ in range(self.TURNS):
+            for connection, frame in sent:
+                connection.send(frame)
+            for connection, _ in sent:
+                answer = connection.recv(256)
+                assert int.from_bytes(answer[:4]) == len(answer) - 4, answer
+                assert answer[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", answer
+        usage = watch.read()
         count = self.TURNS * self.MEMBERS
-        return {"cpu_us": watch.broker.total_s / count * 1e6, "per_s": count / watch.elapsed_s}
+        return {"cpu_us": usage.broker_cpu_s / count * 1e6, "per_s": count / usage.elapsed_s}
 
     def finish(self, broker: RunningBroker) -> None:
         for member in self._groups.pop(broker):

@@ -5,10 +5,10 @@ import time
 from harness.broker import RunningBroker
 from harness.peer import Peer
 
-from bench import accounting
 from bench.coordinators.traffic import GROUP, find_coordinator, until_served
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import TIMEOUT_S, connect
+from minikafka.experiments.lab.meters import cpu_s
 from minikafka.protocol.messages import offset_commit, offset_fetch
 
 GROUPS = 10_000
@@ -48,7 +48,7 @@ class OffsetsLoad(Scenario):
             longest_s = _until_readable(peer, COMMITS_PER_GROUP)
         return {
             "readable_s": time.perf_counter() - started,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
+            "cpu_s": cpu_s([broker.pid]),
             "longest_ms": longest_s * 1000,
         }
 

@@ -7,8 +7,9 @@ from harness import apache
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect, create, produce_when_ready
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -68,13 +69,14 @@ class Queue(Scenario):
             *("--timeout", str(_TIMEOUT_S * 1000)),
         ]
         command = apache.command(_TOOL, arguments, ["-Xmx512m"])
-        with measured(broker) as watch:
-            done = subprocess.run(
-                command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S
-            )
+        watch = Stopwatch([broker.pid])
+        done = subprocess.run(
+            command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S
+        )
+        usage = watch.read()
         *_, per_s, consumed, _ = done.stdout.strip().splitlines()[-1].split(", ")
         assert int(consumed) >= RECORDS, done.stdout
-        return {"cpu_s": watch.broker.total_s / int(consumed) * 1e6, "per_s": float(per_s)}
+        return {"cpu_s": usage.broker_cpu_s / int(consumed) * 1e6, "per_s": float(per_s)}
 
     def finish(self, broker: RunningBroker) -> None:
         with connect(broker) as peer:

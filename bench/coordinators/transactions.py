@@ -9,8 +9,9 @@ from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
 from bench.coordinators.traffic import TRANSACTION, find_coordinator, until_served
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.end_txn import EndTxnRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 
@@ -44,20 +45,21 @@ class Transactions(Scenario):
             topic = Topic(peer, self.name)
             init = InitProducerIdRequest(transactional_id=self.name, transaction_timeout_ms=60_000)
             producer = until_served(peer.call, init, 5)
-            with measured(broker) as watch:
-                until = time.perf_counter() + ROUND_S
-                while time.perf_counter() < until:
-                    end = EndTxnRequest(transactional_id=self.name, committed=True)
-                    end.producer_id = producer.producer_id
-                    end.producer_epoch = producer.producer_epoch
-                    _set_producer(batch, end.producer_id, end.producer_epoch)
-                    until_served(topic.produce, batch, transactional_id=self.name)
-                    started = time.perf_counter()
-                    producer = until_served(peer.call, end, 5)
-                    commits_ms.append((time.perf_counter() - started) * 1000)
+            watch = Stopwatch([broker.pid])
+            until = time.perf_counter() + ROUND_S
+            while time.perf_counter() < until:
+                end = EndTxnRequest(transactional_id=self.name, committed=True)
+                end.producer_id = producer.producer_id
+                end.producer_epoch = producer.producer_epoch
+                _set_producer(batch, end.producer_id, end.producer_epoch)
+                until_served(topic.produce, batch, transactional_id=self.name)
+                started = time.perf_counter()
+                producer = until_served(peer.call, end, 5)
+                commits_ms.append((time.perf_counter() - started) * 1000)
+            usage = watch.read()
         return {
-            "cpu_us": watch.broker.total_s / len(commits_ms) * 1e6,
-            "per_s": len(commits_ms) / watch.elapsed_s,
+            "cpu_us": usage.broker_cpu_s / len(commits_ms) * 1e6,
+            "per_s": len(commits_ms) / usage.elapsed_s,
             "p50_ms": statistics.median(commits_ms),
             "p99_ms": sorted(commits_ms)[len(commits_ms) * 99 // 100],
         }

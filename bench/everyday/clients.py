@@ -14,7 +14,7 @@ from harness import apache
 from harness.broker import PROJECT
 from harness.cluster import RunningCluster
 
-from bench import accounting
+from bench.cluster.scenario import pids_of
 from bench.everyday.rounds import (
     EndOffsets,
     Outcome,
@@ -24,6 +24,7 @@ from bench.everyday.rounds import (
     running,
 )
 from bench.everyday.secured import SecuredCluster
+from minikafka.experiments.lab.meters import Stopwatch
 
 GO_SOURCES = Path(__file__).with_name("franz")
 _GO_PROGRAM = PROJECT / "build/bench/franz"
@@ -144,9 +145,9 @@ class PerfTest:
                 if program.process.poll() is not None:
                     raise program.failure()
                 time.sleep(0.02)
-            with accounting.spending([node.pid for node in cluster.nodes]) as spent:
-                # Only the tool's last line contains percentiles. That line starts with "N records
-                # sent".
-                summary = program.line_with("99th")
+            watch = Stopwatch(pids_of(cluster.nodes))
+            # Only the tool's last line contains percentiles. It starts with "N records sent".
+            summary = program.line_with("99th")
+            usage = watch.read()
         acknowledged = int(summary.split()[0])
-        return Outcome(spent, acknowledged, measured=acknowledged - early)
+        return Outcome(usage, acknowledged, measured=acknowledged - early)

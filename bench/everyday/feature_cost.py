@@ -8,7 +8,6 @@ from pathlib import Path
 from harness.broker import Software
 
 from bench import report
-from bench.__main__ import RESULTS
 from bench.cluster.comparison import ClusterComparison
 from bench.everyday.load import Load, runnable
 from bench.everyday.rounds import LoadFailed
@@ -50,7 +49,5 @@ def run_feature_cost(
         except KeyboardInterrupt:
             return 130
     names = list(contestants)
-    print(report.table(loads, contest.results, names))
-    path = report.write_json(loads, contest.results, names, RESULTS, prefix=f"{name}-")
-    print(f"\nMedians of {options.rounds} rounds; every round is in {path}")
+    report.print_and_save(loads, contest.results, names, prefix=f"{name}-")
     return 1 if options.strict and report.missed(loads, contest.results, names) else 0

@@ -103,11 +103,11 @@ def figures_of(outcome: Outcome) -> Figures:
 
     CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
     """
-    spent = outcome.spent
+    usage = outcome.usage
     return {
-        "cpu_us": (spent.total_s - spent.compiling_s) / outcome.measured * 1e6,
-        "compiling_share": spent.compiling_s / spent.total_s,
-        "records_per_s": outcome.measured / spent.elapsed_s,
+        "cpu_us": (usage.broker_cpu_s - usage.compiling_s) / outcome.measured * 1e6,
+        "compiling_share": usage.compiling_s / usage.broker_cpu_s,
+        "records_per_s": outcome.measured / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,
         "p99_ms": outcome.p99_ms,
     }

@@ -13,7 +13,8 @@ from harness.broker import PROJECT
 from harness.cluster import RunningCluster
 from harness.wire import AnswerError
 
-from bench import accounting
+from bench.cluster.scenario import pids_of
+from minikafka.experiments.lab.meters import Stopwatch, Usage
 
 # Maps a topic to the end offset of each of its partitions.
 EndOffsets = dict[str, list[int]]
@@ -27,12 +28,12 @@ class LoadFailed(Exception):
 class Outcome:
     """The record counts, latencies and resource usage of one round.
 
-    `measured` is the number of `acknowledged` records that were sent while `spent` was being
-    measured. `unread` counts records that never reached a consumer. `surplus` counts records that a
+    `measured` is the number of `acknowledged` records that fall within the period that `usage`
+    covers. `unread` counts records that never reached a consumer. `surplus` counts records that a
     consumer received twice or that were never sent.
     """
 
-    spent: accounting.Spent
+    usage: Usage
     acknowledged: int
     measured: int
     unread: int = 0
@@ -131,6 +132,7 @@ def run_program(cluster: RunningCluster, command: Sequence[str]) -> Outcome:
     """
     with running(command) as program:
         program.line_with("begin")
-        with accounting.spending([node.pid for node in cluster.nodes]) as spent:
-            program.line_with("end")
-        return Outcome(spent, **json.loads(program.line_with("{")))
+        watch = Stopwatch(pids_of(cluster.nodes))
+        program.line_with("end")
+        usage = watch.read()
+        return Outcome(usage, **json.loads(program.line_with("{")))

@@ -2,17 +2,16 @@
 
 import sys
 import tempfile
-import time
 from functools import partial
 from pathlib import Path
 
 from harness.broker import RunningBroker, Software, free_port
 from harness.metrics import get, until
 
-from bench import accounting
 from bench.coordinators.traffic import GROUP, find_coordinator
 from bench.storage.bystander import bystander
 from bench.storage.traffic import TIMEOUT_S, connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages import offset_commit
 
 TOPICS = 100
@@ -64,12 +63,12 @@ def _commit(number: int) -> offset_commit.OffsetCommitRequest:
 
 def _scrape(broker: RunningBroker, address: str) -> float:
     with connect(broker) as other, bystander(other.api_versions) as waits_ms:
-        cpu_s, started = accounting.cpu(broker.pid).total_s, time.perf_counter()
+        watch = Stopwatch([broker.pid])
         _, text = get(address, "/metrics", TIMEOUT_S)
-        took_s, cpu_s = time.perf_counter() - started, accounting.cpu(broker.pid).total_s - cpu_s
+        usage = watch.read()
     assert text.count("\nkafka_consumergroup_lag{") == GROUPS
     print(
-        f"{len(text) / 1e6:.0f} MB in {took_s:.2f} s, {cpu_s:.2f} s of CPU; "
+        f"{len(text) / 1e6:.0f} MB in {usage.elapsed_s:.2f} s, {usage.broker_cpu_s:.2f} s of CPU; "
         f"the longest of {len(waits_ms)} waits {max(waits_ms):.1f} ms"
     )
     return max(waits_ms)

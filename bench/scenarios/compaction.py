@@ -15,8 +15,9 @@ from harness.contents import Written, produce
 from harness.peer import Peer
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.scenarios.produce import wait_until_removed
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -78,8 +79,9 @@ class Compaction(Scenario):
         probe = frames.produce(f"beside-{self.name}", 100, 1, int(time.time() * 1000))
         alone, beside = f"{self.name}-alone-{self.round}", f"{self.name}-beside-{self.round}"
         size = self._fill(broker, alone)
-        with measured(broker) as watch:
-            self._compact(broker, alone, lambda: time.sleep(0.002))
+        watch = Stopwatch([broker.pid])
+        self._compact(broker, alone, lambda: time.sleep(0.002))
+        usage = watch.read()
         self._remove(broker, alone)
         size_beside = self._fill(broker, beside)
         waits: list[float] = []
@@ -93,13 +95,13 @@ class Compaction(Scenario):
         self._remove(broker, beside)
         percentiles = statistics.quantiles(waits, n=100)
         return {
-            "mb_per_s": size / 1e6 / watch.elapsed_s,
-            "cpu_s_per_gb": watch.broker.total_s / size * 1e9,
+            "mb_per_s": size / 1e6 / usage.elapsed_s,
+            "cpu_s_per_gb": usage.broker_cpu_s / size * 1e9,
             "before_p99_ms": statistics.quantiles(before, n=100)[98],
             "p50_ms": percentiles[49],
             "p99_ms": percentiles[98],
             "beside_mb_per_s": size_beside / 1e6 / elapsed_s,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "other_cores_busy": usage.other_cores,
         }
 
     def run_floor(self, directory: Path) -> Figures:
@@ -114,14 +116,14 @@ class Compaction(Scenario):
             tempfile.TemporaryFile(dir=directory, buffering=0) as cleaned,
         ):
             size = sum(log.write(bytes(FLOOR_READ_BYTES)) for _ in positions)
-            began, cpu_s = time.perf_counter(), time.process_time()
+            watch = Stopwatch()
             for position in positions:
                 piece = os.pread(log.fileno(), FLOOR_READ_BYTES, position)
                 crc32c(piece)
                 if position < self.keys * self.record_bytes:
                     cleaned.write(piece)
             os.fsync(cleaned.fileno())
-            elapsed_s, cpu_s = time.perf_counter() - began, time.process_time() - cpu_s
+            usage = watch.read()
         probe = frames.produce(self.name, 100, 1, 0)
         with (
             floor.for_produce(probe, directory) as server,
@@ -130,9 +132,9 @@ class Compaction(Scenario):
             waits = client.produce_one_at_a_time(connection, probe, LATENCY_PROBES)
         percentiles = statistics.quantiles(waits, n=100)
         return {
-            **dict.fromkeys(("mb_per_s", "beside_mb_per_s"), size / 1e6 / elapsed_s),
+            **dict.fromkeys(("mb_per_s", "beside_mb_per_s"), size / 1e6 / usage.elapsed_s),
             **dict.fromkeys(("before_p99_ms", "p99_ms"), percentiles[98]),
-            "cpu_s_per_gb": cpu_s / size * 1e9,
+            "cpu_s_per_gb": usage.client_cpu_s / size * 1e9,
             "p50_ms": percentiles[49],
         }
 

@@ -8,8 +8,8 @@ from harness.broker import RunningBroker
 from harness.wire import API_VERSIONS, PRODUCE, request
 
 from bench import client, frames
-from bench.accounting import resident_bytes
 from bench.scenario import Figure, Figures, Scenario
+from minikafka.experiments.lab.meters import resident_mb
 
 SETTLE_S = 0.7
 
@@ -30,12 +30,12 @@ class Idle(Scenario):
         hello = request(API_VERSIONS, 0, b"")
         # The first request loads code, which must not count as memory per connection.
         _greet(broker, hello)
-        before = resident_bytes(broker.pid)
+        before_mb = resident_mb([broker.pid])
         peers = [_greet(broker, hello) for _ in range(self.connections)]
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(peers)
-        return {"rss_kb_each": grown / self.connections / 1000}
+        return {"rss_kb_each": grown_kb / self.connections}
 
 
 class Announced(Scenario):
@@ -52,16 +52,16 @@ class Announced(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         header = request(PRODUCE, 10, b"", flexible=True)[4:]
-        before = resident_bytes(broker.pid)
+        before_mb = resident_mb([broker.pid])
         peers = []
         for _ in range(self.peers):
             peer = client.connect(broker.host, broker.port)
             peer.sendall(struct.pack(">i", self.announced_bytes) + header)
             peers.append(peer)
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(peers)
-        return {"rss_kb_each": grown / self.peers / 1000}
+        return {"rss_kb_each": grown_kb / self.peers}
 
 
 class NonDraining(Scenario):
@@ -86,16 +86,16 @@ class NonDraining(Scenario):
             topic_id = admin.describe_topic(self.name).topic_id
         fetch = frames.fetch(topic_id, self.unread_bytes)
         time.sleep(SETTLE_S)
-        before = resident_bytes(broker.pid)
+        before_mb = resident_mb([broker.pid])
         consumers = []
         for _ in range(self.consumers):
             consumer = client.connect(broker.host, broker.port, receive_buffer_bytes=4096)
             consumer.sendall(fetch.at(0))
             consumers.append(consumer)
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(consumers)
-        return {"rss_kb_each": grown / self.consumers / 1000}
+        return {"rss_kb_each": grown_kb / self.consumers}
 
 
 def _greet(broker: RunningBroker, hello: bytes) -> socket.socket:

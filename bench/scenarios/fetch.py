@@ -7,8 +7,9 @@ from pathlib import Path
 from harness.broker import RunningBroker
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario, per_gb
 from bench.scenarios.produce import IN_FLIGHT
+from minikafka.experiments.lab.meters import Stopwatch
 
 LOG_BYTES = 128 << 20
 
@@ -60,14 +61,13 @@ class FetchLog(Scenario):
     def _measure(
         self, broker: RunningBroker | floor.Floor, fetch: frames.Fetch, end_offset: int
     ) -> Figures:
-        with (
-            client.connect(broker.host, broker.port) as connection,
-            measured(broker) as watch,
-        ):
+        with client.connect(broker.host, broker.port) as connection:
+            watch = Stopwatch([broker.pid])
             fetched = client.fetch_log(
                 connection, fetch, self.produce, end_offset, self.round_bytes, self.in_flight
             )
-        return watch.per_gb(fetched.batch_bytes)
+            usage = watch.read()
+        return per_gb(usage, fetched.batch_bytes)
 
     def finish(self, broker: RunningBroker) -> None:
         with broker.connect() as admin:

@@ -7,7 +7,8 @@ from pathlib import Path
 from harness.broker import RunningBroker
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario, per_gb
+from minikafka.experiments.lab.meters import Stopwatch
 
 IN_FLIGHT = 8
 
@@ -59,9 +60,10 @@ class ProduceBatches(Scenario):
         count = self.round_bytes // produce.value_bytes
         with client.connect(server.host, server.port) as connection:
             client.produce_pipelined(connection, produce, IN_FLIGHT, IN_FLIGHT)
-            with measured(server) as watch:
-                client.produce_pipelined(connection, produce, count, IN_FLIGHT)
-        return watch.per_gb(count * produce.value_bytes)
+            watch = Stopwatch([server.pid])
+            client.produce_pipelined(connection, produce, count, IN_FLIGHT)
+            usage = watch.read()
+        return per_gb(usage, count * produce.value_bytes)
 
 
 def wait_until_removed(broker: RunningBroker, topic: str) -> None:
@@ -103,18 +105,19 @@ class SmallRequests(Scenario):
     def run(self, broker: RunningBroker | floor.Floor) -> Figures:
         produce = frames.produce(self.name, 100, 1, int(time.time() * 1000))
         connections = [client.connect(broker.host, broker.port) for _ in range(self.connections)]
-        with measured(broker) as watch:
-            if self.connections == 1:
-                client.produce_pipelined(connections[0], produce, self.requests, IN_FLIGHT)
-            else:
-                client.produce_from_many(connections, produce, self.requests)
+        watch = Stopwatch([broker.pid])
+        if self.connections == 1:
+            client.produce_pipelined(connections[0], produce, self.requests, IN_FLIGHT)
+        else:
+            client.produce_from_many(connections, produce, self.requests)
+        usage = watch.read()
         for connection in connections:
             connection.close()
         return {
-            "cpu_us_per_request": watch.broker.total_s / self.requests * 1e6,
-            "requests_per_s": self.requests / watch.elapsed_s,
-            "client_cpu_us_per_request": watch.client_s / self.requests * 1e6,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "cpu_us_per_request": usage.broker_cpu_s / self.requests * 1e6,
+            "requests_per_s": self.requests / usage.elapsed_s,
+            "client_cpu_us_per_request": usage.client_cpu_s / self.requests * 1e6,
+            "other_cores_busy": usage.other_cores,
         }
 
     def finish(self, broker: RunningBroker) -> None:
@@ -145,17 +148,16 @@ class AckLatency(Scenario):
 
     def run(self, broker: RunningBroker | floor.Floor) -> Figures:
         produce = frames.produce(self.name, 100, 1, int(time.time() * 1000), acks=-1)
-        with (
-            client.connect(broker.host, broker.port) as connection,
-            measured(broker) as watch,
-        ):
+        with client.connect(broker.host, broker.port) as connection:
+            watch = Stopwatch([broker.pid])
             waits = client.produce_one_at_a_time(connection, produce, self.requests)
+            usage = watch.read()
         percentiles = statistics.quantiles(waits, n=100)
         return {
             "p50_ms": percentiles[49],
             "p99_ms": percentiles[98],
-            "cpu_us_per_request": watch.broker.total_s / self.requests * 1e6,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "cpu_us_per_request": usage.broker_cpu_s / self.requests * 1e6,
+            "other_cores_busy": usage.other_cores,
         }
 
     def finish(self, broker: RunningBroker) -> None:

@@ -4,8 +4,8 @@ import time
 
 from harness.broker import RunningBroker
 
-from bench import accounting
 from bench.scenario import Figure, Figures, Scenario
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 IDLE_S = 2.0
 
@@ -30,6 +30,6 @@ class Start(Scenario):
         return {
             "first_answer_ms": start_s * 1000,
             "format_ms": format_s * 1000,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
-            "idle_rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+            "cpu_s": cpu_s([broker.pid]),
+            "idle_rss_mb": resident_mb([broker.pid]),
         }

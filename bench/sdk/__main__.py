@@ -1,4 +1,4 @@
-"""Runs the client benchmark and prints a table. The exit status is 1 if the SDK misses a goal."""
+"""Runs the client benchmark and prints tables. The exit status is 1 if the SDK misses a goal."""
 
 from __future__ import annotations
 
@@ -21,14 +21,16 @@ import uvloop
 from harness import apache
 from harness.broker import RunningBroker, Software
 
+from bench import RESULTS
 from bench.machine_awake import machine_awake
 from bench.sdk import consume, latency, produce
 from bench.sdk.workload import PARTITION_COUNT, Workload, make_orders, order_json
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import text_table
 from minikafka_client import Admin, NewTopic
 
 RECORD_COUNT = 200_000
 SENDS_PER_ROUND = 1_000
-RESULTS = Path(__file__).parents[1] / "results"
 CONFLUENT = "confluent-kafka"
 
 
@@ -76,13 +78,19 @@ class Row(NamedTuple):
     def met(self) -> bool:
         return self.goal is None or statistics.median(self.ratios) <= self.goal
 
-    def text(self) -> str:
+    def cells(self) -> dict[str, str]:
         ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
         if min(self.ratios) < max(self.ratios):
             ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
         goal = "" if self.goal is None else f"≤ {self.goal:.2f} {'ok' if self.met else 'MISSED'}"
         us = statistics.median(self.rounds_us)
-        return f"| {self.what} | {self.client} | {us:.2f} | {ratio} | {goal} |"
+        return {
+            "measurement": self.what,
+            "client": self.client,
+            "µs": f"{us:.2f}",
+            "ratio (range over rounds)": ratio,
+            "goal": goal,
+        }
 
 
 @asynccontextmanager
@@ -147,13 +155,12 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
 
 
 async def compare(bootstrap: str, arguments: argparse.Namespace) -> list[Row]:
-    """Run the selected parts of the benchmark and return their rows."""
-    print("| what | client | µs | ratio (lowest and highest round) | goal |\n" + "|---" * 5 + "|")
+    """Run the selected parts of the benchmark, print a table for each, and return all rows."""
     rows: list[Row] = []
     for part in arguments.only or PARTS:
-        for row in await PARTS[part](bootstrap, arguments.rounds):
-            rows.append(row)
-            print(row.text(), flush=True)
+        found = await PARTS[part](bootstrap, arguments.rounds)
+        print(table_markdown(text_table([row.cells() for row in found])), end="\n\n", flush=True)
+        rows += found
     return rows
 
 

@@ -9,7 +9,7 @@ from aiokafka import AIOKafkaConsumer  # type: ignore[import-untyped]  # aiokafk
 from confluent_kafka import Consumer as ConfluentConsumer
 from confluent_kafka import TopicPartition
 
-from bench.sdk.workload import PARTITION_COUNT, CpuTimer, Workload
+from bench.sdk.workload import PARTITION_COUNT, Workload, start_stopwatch, us_per_record
 from minikafka_client import Consumer
 
 _AT_ONCE = 500
@@ -17,13 +17,13 @@ _AT_ONCE = 500
 
 async def _iterate(consumer: AsyncIterable[Any], count: int) -> float:
     seen = 0
-    timer = CpuTimer()
+    watch = start_stopwatch()
     async for record in consumer:
         _ = record.key, record.value, record.headers
         seen += 1
         if seen == count:
             break
-    return timer.us_per_record(seen)
+    return us_per_record(watch, seen)
 
 
 async def async_for(load: Workload) -> float:
@@ -36,7 +36,7 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
     """Consume with the SDK's `batches()`. With `values_only`, skip keys and headers."""
     count, seen = len(load.orders), 0
     async with Consumer(load.bootstrap, load.topic, start="earliest") as consumer:
-        timer = CpuTimer()
+        watch = start_stopwatch()
         async for batch in consumer.batches():
             if values_only:
                 batch.values()
@@ -46,7 +46,7 @@ async def batches(load: Workload, *, values_only: bool = False) -> float:
             seen += len(batch)
             if seen >= count:
                 break
-        return timer.us_per_record(seen)
+        return us_per_record(watch, seen)
 
 
 async def aiokafka(load: Workload) -> float:
@@ -72,13 +72,13 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
         }
     )
     # Start timing before `assign`, which makes librdkafka's threads start fetching.
-    timer = CpuTimer()
+    watch = start_stopwatch()
     consumer.assign([TopicPartition(load.topic, number, 0) for number in range(PARTITION_COUNT)])
     while seen < count:
         messages = consumer.consume(min(_AT_ONCE, count - seen), timeout=1.0)
         for message in messages:
             _ = message.key(), message.value(), message.headers()
         seen += len(messages)
-    cost = timer.us_per_record(seen)
+    cost = us_per_record(watch, seen)
     consumer.close()
     return cost

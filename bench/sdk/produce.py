@@ -5,7 +5,7 @@ from __future__ import annotations
 from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 from confluent_kafka import Producer as ConfluentProducer
 
-from bench.sdk.workload import CpuTimer, Workload
+from bench.sdk.workload import Workload, start_stopwatch, us_per_record
 from minikafka_client import Producer
 
 _LINGER_MS = 5
@@ -18,14 +18,14 @@ async def send(load: Workload) -> float:
     topic = load.topic
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(topic, b"{}")
-        timer = CpuTimer()
+        watch = start_stopwatch()
         for turn in load.turns():
             for key, value, sent in turn:
                 producer.send(topic, value, key=key, headers=[("sent", sent)])
             await producer.ready()
         await producer.flush()
         assert not producer.metrics()["record-error-total"]
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def send_many(load: Workload) -> float:
@@ -36,9 +36,9 @@ async def send_many(load: Workload) -> float:
     keys, values, sent = zip(*load.orders, strict=True)
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(load.topic, b"{}")
-        timer = CpuTimer()
+        watch = start_stopwatch()
         await producer.send_many(load.topic, values, keys=keys, headers=[("sent", sent[0])])
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def aiokafka(load: Workload) -> float:
@@ -48,11 +48,11 @@ async def aiokafka(load: Workload) -> float:
         bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=_LINGER_MS
     ) as producer:
         await producer.send_and_wait(topic, b"{}")
-        timer = CpuTimer()
+        watch = start_stopwatch()
         for key, value, sent in load.orders:
             await producer.send(topic, value, key=key, headers=[("sent", sent)])
         await producer.flush()
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
@@ -67,7 +67,7 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
     )
     producer.produce(topic, b"{}")
     _flush(producer)
-    timer = CpuTimer()
+    watch = start_stopwatch()
     for turn in load.turns():
         for key, value, sent in turn:
             producer.produce(topic, value, key=key, headers=[("sent", sent)])
@@ -75,7 +75,7 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
         if len(producer) > _QUEUED_AT_MOST:
             _flush(producer)
     _flush(producer)
-    return timer.us_per_record(len(load.orders))
+    return us_per_record(watch, len(load.orders))
 
 
 def _flush(producer: ConfluentProducer) -> None:

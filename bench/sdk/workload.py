@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
+from minikafka.experiments.lab.meters import Stopwatch
+
 PARTITION_COUNT = 12
 CUSTOMER_COUNT = 50_000
 _DISTINCT_VALUES = 4096
@@ -59,13 +61,12 @@ def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
     ]
 
 
-class CpuTimer:
-    """Runs from its creation."""
+def start_stopwatch() -> Stopwatch:
+    """Collect the previous client's garbage, so that it is not measured, and start a stopwatch."""
+    gc.collect()
+    return Stopwatch()
 
-    def __init__(self) -> None:
-        gc.collect()  # the previous client's garbage is not this one's cost
-        self._before_s = time.process_time()
 
-    def us_per_record(self, count: int) -> float:
-        """This is also seconds per million records."""
-        return (time.process_time() - self._before_s) / count * 1e6
+def us_per_record(watch: Stopwatch, count: int) -> float:
+    """Return this process's CPU time since `watch` started, in microseconds per record."""
+    return watch.read().client_cpu_s / count * 1e6

@@ -8,10 +8,11 @@ from pathlib import Path
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
 
-from bench import accounting, client, floor, frames
+from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
 from bench.storage.bystander import bystander
+from minikafka.experiments.lab.meters import Stopwatch, resident_mb
 
 ASKED = 200
 IDLE_S = 5.0
@@ -55,7 +56,7 @@ class Partitions(Scenario):
                 for index in range(traffic.PARTITIONS_PER_TOPIC):
                     traffic.produce_when_ready(Topic(peer, name), index, batch)
             figures |= {
-                "rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+                "rss_mb": resident_mb([broker.pid]),
                 "open_files": traffic.open_files(broker.pid),
             }
             taken = []
@@ -85,18 +86,17 @@ class Partitions(Scenario):
             client.connect(server.host, server.port) as other,
             bystander(lambda: client.produce_one_at_a_time(other, probe, 1)) as waits,
         ):
-            started, cpu_s = time.perf_counter(), time.process_time()
+            watch = Stopwatch()
             for index in range(self._count):
                 log = Path(scratch, f"t-{index}")
                 log.mkdir()
                 (log / "partition.metadata").write_bytes(bytes(43))
                 (log / "0.log").touch(exist_ok=False)
-            created_s, cpu_s = time.perf_counter() - started, time.process_time() - cpu_s
-        return {"created_s": created_s, "cpu_s": cpu_s} | _wait_figures(waits)
+            usage = watch.read()
+        return {"created_s": usage.elapsed_s, "cpu_s": usage.client_cpu_s} | _wait_figures(waits)
 
     def _create(self, broker: RunningBroker, peer: Peer, names: list[str]) -> Figures:
-        before = accounting.cpu(broker.pid)
-        started = time.perf_counter()
+        watch = Stopwatch([broker.pid])
         connecting_ms = 0.0
         for name in names:
             traffic.create(peer, name, traffic.PARTITIONS_PER_TOPIC)
@@ -106,9 +106,10 @@ class Partitions(Scenario):
                 connecting_ms = max(connecting_ms, (time.perf_counter() - asked) * 1000)
         last = traffic.PARTITIONS_PER_TOPIC - 1
         traffic.produce_when_ready(Topic(peer, names[-1]), last, batch_of(b"x" * 100))
+        usage = watch.read()
         return {
-            "created_s": time.perf_counter() - started,
-            "cpu_s": accounting.cpu(broker.pid).since(before).total_s,
+            "created_s": usage.elapsed_s,
+            "cpu_s": usage.broker_cpu_s,
             "connecting_ms": connecting_ms,
         }
 
@@ -118,9 +119,9 @@ class Partitions(Scenario):
         return (time.perf_counter() - asked) * 1000
 
     def _idle_cpu(self, broker: RunningBroker) -> float:
-        before = accounting.cpu(broker.pid)
+        watch = Stopwatch([broker.pid])
         time.sleep(IDLE_S)
-        return accounting.cpu(broker.pid).since(before).total_s / IDLE_S * 1000
+        return watch.read().broker_cpu_s / IDLE_S * 1000
 
 
 def _wait_figures(waits: list[float]) -> Figures:

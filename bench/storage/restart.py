@@ -5,10 +5,10 @@ import time
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench import accounting
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
 from bench.storage.partitions import until_answered
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 PARTITIONS = traffic.PARTITIONS_PER_TOPIC
 RECORDS = 64
@@ -45,8 +45,8 @@ class Restart(Scenario):
         figures = {
             "first_s": first_s,
             "all_s": all_s,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
-            "rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+            "cpu_s": cpu_s([broker.pid]),
+            "rss_mb": resident_mb([broker.pid]),
         }
         broker.stop(timeout_s=120)
         _, figures["clean_s"] = self._start(broker)

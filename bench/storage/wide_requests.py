@@ -10,8 +10,9 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, fetch_request, framed
 
 from bench import floor
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.fetch import FetchRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 
@@ -102,10 +103,11 @@ def _sizes(peer: Peer, frame: bytes) -> tuple[int, int]:
 
 def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[bytes]) -> float:
     """Send the frames in rotation, and return the server's CPU time per request in milliseconds."""
-    with measured(server) as watch:
-        for number in range(REQUESTS):
-            peer.ask(frames[number % len(frames)])
-    return watch.broker.total_s / REQUESTS * 1000
+    watch = Stopwatch([server.pid])
+    for number in range(REQUESTS):
+        peer.ask(frames[number % len(frames)])
+    usage = watch.read()
+    return usage.broker_cpu_s / REQUESTS * 1000
 
 
 def _waits_ms(

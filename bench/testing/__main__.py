@@ -14,6 +14,8 @@ from statistics import median
 from harness import apache
 
 from bench.testing import unused_plugin
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import text_table
 
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
@@ -70,9 +72,14 @@ import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     return time.perf_counter() - began_s
 
 
-def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
+def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None) -> dict[str, str]:
     goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
-    print(f"| {name} | {ours_ms:,.1f} ms | {other} | {goal} |")
+    return {
+        "measurement": name,
+        "minikafka": f"{ours_ms:,.1f} ms",
+        "Apache Kafka": other,
+        "goal": goal,
+    }
 
 
 def main() -> None:
@@ -82,15 +89,16 @@ def main() -> None:
     options = parser.parse_args()
     rounds = [[*_measure(_KIT), _floor_s()] for _ in range(max(1, options.rounds))]
     theirs = _measure(_APACHE) if not options.alone and apache.installed() else None
-    print("| | minikafka | Apache Kafka | goal |\n|---|---|---|---|")
+    rows = []
     for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
-        _print_row(name, ours_ms, other, goal_ms)
-    _print_row("floor of a start", 1000 * median(each[-1] for each in rounds), "", None)
+        rows.append(_row(name, ours_ms, other, goal_ms))
+    rows.append(_row("floor of a start", 1000 * median(each[-1] for each in rounds)))
     added_ms, disabled_ms = unused_plugin.measure(_ROOT)
-    _print_row("added to a run that uses no fixture", added_ms, "", None)
-    _print_row("… with `-p no:minikafka`", disabled_ms, "", None)
+    rows.append(_row("added to a run that uses no fixture", added_ms))
+    rows.append(_row("… with `-p no:minikafka`", disabled_ms))
+    print(table_markdown(text_table(rows)))
 
 
 if __name__ == "__main__":

@@ -80,6 +80,11 @@ class Table:
         return Figure(max((each for each in figures if not math.isnan(each)), default=math.nan))
 
 
+def text_table(rows: Sequence[Mapping[str, str]]) -> Table:
+    """Build a table from rows that map each column heading to the text of a cell."""
+    return Table({heading: heading for heading in rows[0]}, rows)
+
+
 def median_rows(rounds: Sequence[Sequence[Row]]) -> list[Row]:
     """Merge the rows of several rounds, using the median of each numeric cell."""
     return [

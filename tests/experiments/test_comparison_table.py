@@ -7,6 +7,7 @@ import pytest
 from bench import report
 from bench.comparison import BASELINE, FLOOR, is_warm, turns
 from bench.scenario import Figure
+from minikafka.experiments.report.markdown import table_markdown
 
 SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio_at_most=0.5),))
 
@@ -25,7 +26,7 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
 def test_ratios_are_of_each_round(own, other, floor, ratio, promise):
     columns = {"own": own, "other": other, FLOOR: floor}
     results = {"load": {name: [{"cpu": cpu} for cpu in of] for name, of in columns.items()}}
-    lines = report.table([SCENARIO], results, ["own", "other"]).splitlines()
+    lines = table_markdown(report.table([SCENARIO], results, ["own", "other"])).splitlines()
     heading, _, row = ([cell.strip() for cell in line.split("|")] for line in lines)
     shown = dict(zip(heading, row, strict=True))
     assert (shown["ratio"], shown["promise"]) == (ratio, f"≤ 0.5 × {promise}")

@@ -6,7 +6,6 @@ import pytest
 from harness.broker import PROJECT, Software
 
 from bench.__main__ import contestants, selected
-from bench.accounting import Spent
 from bench.acls.rights import all_acls
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE
@@ -15,6 +14,7 @@ from bench.everyday.clients import FranzGo, Librdkafka
 from bench.everyday.load import Load, cold_notices, figures_of, runnable
 from bench.everyday.rounds import LoadFailed, Outcome, running
 from bench.page import Section, comparison_page
+from minikafka.experiments.lab.meters import Usage
 from minikafka.experiments.report.page import Notice
 from minikafka.experiments.table import Table
 
@@ -60,7 +60,7 @@ def test_without_go_its_loads_are_named_and_the_others_remain(monkeypatch, tmp_p
 )
 def test_records_that_do_not_add_up_end_the_run(stored, unread, surplus):
     with pytest.raises(LoadFailed, match=f"10 records were acknowledged and {stored} stored"):
-        Outcome(Spent(), 10, 8, unread, surplus).verify(stored)
+        Outcome(Usage(0, 0, 0), 10, 8, unread, surplus).verify(stored)
 
 
 def test_a_client_that_fails_is_quoted():
@@ -72,8 +72,8 @@ def test_a_client_that_fails_is_quoted():
 
 
 def test_cpu_is_per_measured_record_and_without_compiling():
-    spent = Spent(total_s=3.0, compiling_s=1.0, elapsed_s=4.0)
-    figures = figures_of(Outcome(spent, acknowledged=1_200_000, measured=1_000_000))
+    usage = Usage(elapsed_s=4.0, client_cpu_s=0.0, broker_cpu_s=3.0, compiling_s=1.0)
+    figures = figures_of(Outcome(usage, acknowledged=1_200_000, measured=1_000_000))
     assert (figures["cpu_us"], figures["records_per_s"]) == (2.0, 250_000)
 
 

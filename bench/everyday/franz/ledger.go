@@ -42,7 +42,7 @@ type ledger struct {
 	mutex sync.Mutex
 	// timings holds the records that were read, keyed by sequence number.
 	timings map[uint64]timing
-	surplus  int64
+	surplus int64
 }
 
 func newLedger(hasReaders bool) *ledger {

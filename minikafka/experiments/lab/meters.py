@@ -1,4 +1,8 @@
-"""Real time, CPU time and memory. Those of other processes are known on Linux only, else NaN."""
+"""Measures elapsed time, CPU time and memory, for the experiments and the benchmarks.
+
+Other processes can be measured on Linux only. Elsewhere their ids are unknown, and a figure for an
+empty list of processes is NaN.
+"""
 
 import math
 import os
@@ -11,48 +15,64 @@ from typing import Final, NamedTuple
 
 _HAS_PROC: Final = sys.platform == "linux"
 _CPUCLOCK_SCHED: Final = 2
+# These are indexes into the fields that follow the command name in /proc/PID/stat.
+_PARENT, _MINOR_FAULTS, _USER_TICKS, _SYSTEM_TICKS = 1, 7, 11, 12
 
 
 def now_s() -> float:
-    """A monotonic clock that is never virtual."""
+    """Return the time of a monotonic clock that the simulation does not replace."""
     return time.perf_counter()
 
 
 def child_pids(parent: int) -> list[int]:
-    """The children of a process."""
+    """Return the sorted ids of a process's children."""
     found = []
-    for path in Path("/proc").glob("[0-9]*/stat"):
+    for process in Path("/proc").glob("[0-9]*"):
         try:
-            fields = path.read_bytes().rpartition(b")")[2].split()
+            _, fields = _read_stat(process)
         except OSError:
-            continue  # it has ended, or is hidden from this user
-        if int(fields[1]) == parent:
-            found.append(int(path.parent.name))
+            continue  # The process has exited, or is hidden from this user.
+        if int(fields[_PARENT]) == parent:
+            found.append(int(process.name))
     return sorted(found)
 
 
 def cpu_s(pids: Sequence[int]) -> float:
-    """The CPU time of these processes together."""
-    # The ids that clock_getcpuclockid(3) returns. /proc counts in 10 ms, too coarse for short runs.
+    """Return the total user and system CPU time that the processes have used since they started."""
+    # These are the clock ids that clock_getcpuclockid(3) returns. /proc counts in ticks of 10 ms,
+    # which is too coarse for short runs.
     clocks = [~pid << 3 | _CPUCLOCK_SCHED for pid in pids]
     return sum(map(time.clock_gettime, clocks)) if pids else math.nan
 
 
 def resident_mb(pids: Sequence[int]) -> float:
-    """The resident memory of these processes together."""
+    """Return the total resident memory of the processes."""
     pages = sum(int(Path(f"/proc/{pid}/statm").read_bytes().split()[1]) for pid in pids)
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6 if pids else math.nan
 
 
 class Usage(NamedTuple):
-    """Seconds of real time, of this process's CPU time, and of the brokers'."""
+    """The resources used during a measurement, by this process (the client) and by the brokers."""
 
     elapsed_s: float
     client_cpu_s: float
     broker_cpu_s: float
+    broker_user_s: float = math.nan
+    """The part of `broker_cpu_s` that was spent in user mode, with a resolution of 10 ms."""
+    compiling_s: float = math.nan
+    """The part of `broker_cpu_s` that a JVM spent on JIT compilation."""
+    page_faults: float = math.nan
+    """The brokers' minor page faults. A high count shows memory being allocated repeatedly."""
+    machine_cpu_s: float = math.nan
+    """The CPU time of all processes on the machine."""
+
+    @property
+    def other_cores(self) -> float:
+        """The average number of cores used by processes other than the client and the brokers."""
+        return max(self.machine_cpu_s - self.client_cpu_s - self.broker_cpu_s, 0.0) / self.elapsed_s
 
     def per_volume(self, size_bytes: int) -> dict[str, float]:
-        """Throughput in MB/s and CPU seconds per GB, in powers of ten."""
+        """Return the throughput in MB/s and the CPU seconds per GB. Units are powers of ten."""
         return {
             "mb_s": size_bytes / 1e6 / self.elapsed_s,
             "client_cpu": self.client_cpu_s * 1e9 / size_bytes,
@@ -61,46 +81,104 @@ class Usage(NamedTuple):
 
 
 class Stopwatch:
-    """Measures usage from its creation on."""
+    """Measures the resources that this process and the brokers use after its creation."""
 
     def __init__(self, broker_pids: Sequence[int] = ()) -> None:
         self._pids = broker_pids
-        self._start = self._totals()
+        # Listing a JVM's threads takes milliseconds. The slowest readings are therefore taken
+        # first here and last in `read`, so that the clocks do not include them.
+        self._compiling_s = sum(map(_compiling_s, broker_pids))
+        self._user_s, self._page_faults, self._machine_cpu_s = _read_counters(broker_pids)
+        self._broker_cpu_s = cpu_s(broker_pids)
+        self._client_cpu_s = time.process_time()
+        self._started_s = now_s()
 
     def read(self) -> Usage:
-        """The usage so far."""
-        return Usage(*(now - start for now, start in zip(self._totals(), self._start, strict=True)))
-
-    def _totals(self) -> Usage:
-        return Usage(now_s(), time.process_time(), cpu_s(self._pids))
+        """Return the usage since the stopwatch was created."""
+        elapsed_s = now_s() - self._started_s
+        client_cpu_s = time.process_time() - self._client_cpu_s
+        broker_cpu_s = cpu_s(self._pids) - self._broker_cpu_s
+        user_s, page_faults, machine_cpu_s = _read_counters(self._pids)
+        # The total can decrease, because a JVM stops compiler threads that it no longer needs.
+        compiling_s = max(0.0, sum(map(_compiling_s, self._pids)) - self._compiling_s)
+        return Usage(
+            elapsed_s,
+            client_cpu_s,
+            broker_cpu_s,
+            broker_user_s=user_s - self._user_s,
+            compiling_s=compiling_s if self._pids else math.nan,
+            page_faults=page_faults - self._page_faults,
+            machine_cpu_s=machine_cpu_s - self._machine_cpu_s,
+        )
 
 
 class OtherLoad:
-    """The CPU use of everything but this process and its ended children, from its creation on."""
+    """Measures the CPU use of all processes except this process and its exited children."""
 
     def __init__(self) -> None:
         self._started_s = now_s()
         self._before_s = _others_cpu_s() if _HAS_PROC else None
 
     def cores(self) -> float | None:
-        """The average number of busy cores."""
+        """Return the average number of busy cores so far, or None if it is unknown."""
         if self._before_s is None:
             return None
         return round(max(0.0, _others_cpu_s() - self._before_s) / (now_s() - self._started_s), 2)
 
 
-def _others_cpu_s() -> float:
-    ticks = map(int, Path("/proc/stat").read_bytes().split()[1:9])
-    user, nice, system, _idle, _iowait, irq, softirq, steal = ticks
-    busy_s = (user + nice + system + irq + softirq + steal) / os.sysconf("SC_CLK_TCK")
-    return busy_s - sum(os.times()[:4])
+def cpu_model() -> str:
+    """Return the name of the processor, or its architecture if the name is unknown."""
+    lines = Path("/proc/cpuinfo").read_text().splitlines() if _HAS_PROC else []
+    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
+    return next(models, platform.machine())
 
 
 def describe_machine() -> str:
-    """Processor, cores, system and Python."""
-    lines = Path("/proc/cpuinfo").read_text().splitlines() if _HAS_PROC else []
-    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
+    """Return one line with the processor, core count, operating system and Python version."""
     return (
-        f"{next(models, platform.machine())}, {os.cpu_count()} cores, {platform.system()}, "
+        f"{cpu_model()}, {os.cpu_count()} cores, {platform.system()}, "
         f"Python {platform.python_version()}"
     )
+
+
+def _read_stat(directory: Path) -> tuple[bytes, list[bytes]]:
+    """Split the `stat` file of a process or thread into its command name and the later fields."""
+    # The command name is in parentheses and may contain any character.
+    name, _, fields = (directory / "stat").read_bytes().rpartition(b")")
+    return name, fields.split()
+
+
+def _read_counters(pids: Sequence[int]) -> tuple[float, float, float]:
+    """Return the user CPU time and page faults of the processes, and the machine's CPU time."""
+    if not pids:
+        return math.nan, math.nan, math.nan
+    stats = [_read_stat(Path(f"/proc/{pid}"))[1] for pid in pids]
+    user_s = _seconds(sum(int(fields[_USER_TICKS]) for fields in stats))
+    return user_s, sum(int(fields[_MINOR_FAULTS]) for fields in stats), _machine_cpu_s()
+
+
+def _compiling_s(pid: int) -> float:
+    """Return the CPU time of a JVM's JIT compiler threads, or 0 if the process is not a JVM."""
+    ticks = 0
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            name, fields = _read_stat(thread)
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # The thread has just exited.
+        if b"CompilerThre" in name:  # Linux truncates "C2 CompilerThread0" to 15 characters.
+            ticks += int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])
+    return _seconds(ticks)
+
+
+def _machine_cpu_s() -> float:
+    ticks = map(int, Path("/proc/stat").read_bytes().split()[1:9])
+    user, nice, system, _idle, _iowait, irq, softirq, steal = ticks
+    return _seconds(user + nice + system + irq + softirq + steal)
+
+
+def _others_cpu_s() -> float:
+    return _machine_cpu_s() - sum(os.times()[:4])
+
+
+def _seconds(ticks: int) -> float:
+    return ticks / os.sysconf("SC_CLK_TCK")

@@ -44,12 +44,13 @@ def _block(block: Block, link: Callable[[Chart], str] | None) -> str:
         case Items(texts):
             return "\n".join(f"- {text}" for text in texts)
         case Table():
-            return _table(block)
+            return table_markdown(block)
         case _:
             return f"![{block.title}]({link(block)})" if link else ""
 
 
-def _table(table: Table) -> str:
+def table_markdown(table: Table) -> str:
+    """Render a table as Markdown with aligned columns, which is also readable in a terminal."""
     columns = []
     for key, heading in table.columns.items():
         cells = [cell_text(row[key]) for row in table.rows]
