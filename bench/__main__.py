@@ -46,56 +46,63 @@ PAGE = RESULTS / "report.html"
 LOAD_ROUND_S = 4.0
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
-BASELINE_HELP = "another checkout, in place of Apache Kafka; beside it with --reference kafka"
+BASELINE_HELP = (
+    "compare with another checkout of minikafka instead of Apache Kafka; add --reference kafka "
+    "to compare with both"
+)
+ROUNDS_HELP = "number of rounds per scenario (default: %(default)s)"
+DIRECTORY_HELP = "where the brokers store their data (default: the system's temporary directory)"
+STRICT_HELP = "exit with status 1 if a goal is missed"
+ONLY_HELP = "run only this scenario; may be repeated"
 EVERYDAY = (
     "Everyday loads",
-    "Real clients: franz-go, librdkafka and kafka-producer-perf-test. Every record is counted.",
+    "These loads come from real clients: franz-go, librdkafka and kafka-producer-perf-test. The "
+    "benchmark checks that no record is lost or duplicated.",
 )
 SINGLE_COSTS = (
-    "Start, memory and single costs",
-    "A raw client with records of one size for one partition. The floor is what this machine "
-    "needs to move the same bytes and do nothing else.",
+    "Startup, memory and microbenchmarks",
+    "A minimal client sends records of one size to one partition. The floor column shows the "
+    "cost of a server that only moves the same bytes, which is the lower limit on this machine.",
 )
 
 
 def arguments() -> argparse.Namespace:
     software = [member.value for member in Software]
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="alternations per scenario")
+    parser.add_argument("--rounds", type=int, default=5, help=ROUNDS_HELP)
     parser.add_argument(
         "--only",
         action="append",
         metavar="PREFIX",
-        help=f"scenarios whose names start like this; '{everyday.GROUP}' is the first table, "
-        f"'{everyday.TLS}' three of its loads with TLS",
+        help=f"run only the scenarios whose names start with PREFIX; '{everyday.GROUP}' selects "
+        f"the everyday loads, and '{everyday.TLS}' selects three of them with TLS",
     )
     parser.add_argument(
         "--warm-up",
         type=float,
         default=1.0,
         metavar="FACTOR",
-        help="stretch or shrink the time that Apache Kafka may take to warm up",
+        help="multiply the time limit for Apache Kafka's warm-up by FACTOR",
     )
-    parser.add_argument("--subject", choices=software, default="minikafka")
+    parser.add_argument(
+        "--subject", choices=software, default="minikafka", help="the broker to measure"
+    )
     parser.add_argument(
         "--reference",
         choices=[*software, "none"],
-        help="by default kafka, which is left out without Java ≥ 17 or a way to fetch it",
+        help="the broker to compare with (default: kafka, which is skipped if Java 17 or later is "
+        "missing or Kafka cannot be downloaded)",
     )
-    parser.add_argument(
-        "--directory", type=Path, help="where the brokers keep their data (default: a scratch one)"
-    )
-    parser.add_argument(
-        "--strict", action="store_true", help="exit 1 when a promise of the table is missed"
-    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
-    parser.add_argument("--list", action="store_true", help="name the scenarios and end")
+    parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     parser.add_argument(
         "--report",
         action="store_true",
-        help="also run the experiments (not with --only) and write an HTML page",
+        help="write an HTML report; without --only, also run the experiments and include them",
     )
-    parser.add_argument("--full", action="store_true", help="the full form of the experiments")
+    parser.add_argument("--full", action="store_true", help="run the experiments at full size")
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
@@ -113,9 +120,11 @@ def contestants(
     with itself shows the measurement noise.
     """
     if baseline is not None and not (baseline / "minikafka").is_dir():
-        sys.exit(f"{baseline} is no checkout of minikafka")
+        sys.exit(f"--baseline {baseline} is not a checkout of minikafka")
     if subject == "kafka" and not apache.available():
-        sys.exit("--subject kafka needs Apache Kafka")
+        sys.exit(
+            "--subject kafka needs Apache Kafka, which is not available; install Java and Maven"
+        )
     chosen = {NAMES[Software(subject)]: Software(subject)}
     reference = reference or ("none" if baseline else "kafka")
     if reference == "minikafka" or (reference == "kafka" and apache.available()):
@@ -137,7 +146,7 @@ def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
     loads += [load for load in with_tls if load.name.startswith(tuple(only))]
     scenarios = [scenario for scenario in scenarios if scenario.name.startswith(tuple(only))]
     if not loads and not scenarios:
-        sys.exit(f"no scenario starts with {' or '.join(only)}")
+        sys.exit(f"no scenario name starts with {' or '.join(only)}")
     return loads, scenarios
 
 
@@ -158,14 +167,14 @@ def announce(
             firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
             seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
     lines = [
-        f"Benchmark of {', '.join(competing)}; about {duration_text(seconds)}: "
-        f"{len(loads) + scenario_count} scenarios, {options.rounds} rounds each."
+        f"Running {len(loads) + scenario_count} scenario(s) with {options.rounds} round(s) each "
+        f"on {', '.join(competing)}. This takes about {duration_text(seconds)}."
     ]
     if experiments:
         lines.append(describe_plan(experiments, Options(options.full)))
         seconds += sum(each.duration_s(options.full) for each in experiments)
     if options.report:
-        lines.append(f"In about {duration_text(seconds)} the report will be in {PAGE}")
+        lines.append(f"The report will be written to {PAGE} in about {duration_text(seconds)}.")
     print(*lines, sep="\n", end="\n\n", flush=True)
 
 
@@ -231,7 +240,7 @@ def main() -> int:
         page = comparison_page(sections, results, names, command, other_load.cores(), notices)
         answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
         write_html([page, *map(page_of, answers)], PAGE)
-        print(f"\nThe report: {PAGE}")
+        print(f"\nThe report was written to {PAGE}")
         if len(answers) < len(experiments):
             return 1
     return 1 if options.strict and report.missed(measured, results, names) else 0
@@ -242,6 +251,6 @@ if __name__ == "__main__":
         with interrupt_on_termination():
             sys.exit(main())
     except LoadFailed as error:
-        sys.exit(f"The benchmark has failed: {error}")
+        sys.exit(f"The benchmark failed: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -42,7 +42,9 @@ def connect(host: str, port: int, *, receive_buffer_bytes: int | None = None) ->
 def _send(connection: socket.socket, frames: list[bytes]) -> None:
     wanted = sum(map(len, frames))
     if (sent := connection.sendmsg(frames)) != wanted:
-        raise BrokerAnswer(f"the broker took {sent} of {wanted} bytes within {_PATIENCE_S} s")
+        raise BrokerAnswer(
+            f"the broker accepted only {sent} of {wanted} bytes within {_PATIENCE_S} s"
+        )
 
 
 def _receive(connection: socket.socket, into: memoryview) -> None:
@@ -86,7 +88,8 @@ def _check_produced(buffer: bytearray, start: int, size: int, error_at: int) -> 
     error = buffer[start + error_at : start + error_at + 2]
     if error != _NO_ERROR or announced != size - 4:
         raise BrokerAnswer(
-            f"Produce: error {int.from_bytes(error, signed=True)}, {announced} bytes"
+            f"unexpected Produce response with error code {int.from_bytes(error, signed=True)} "
+            f"and a size of {announced} bytes"
         )
 
 
@@ -120,7 +123,7 @@ def produce_from_many(connections: list[socket.socket], produce: Produce, count:
     while outstanding:
         ready = poll.poll(_PATIENCE_S)
         if not ready:
-            raise BrokerAnswer(f"no answer within {_PATIENCE_S} s")
+            raise BrokerAnswer(f"the broker did not respond within {_PATIENCE_S} s")
         for fd, _ in ready:
             connection = by_fd[fd]
             _receive(connection, view)
@@ -171,7 +174,10 @@ def fetch_log(
             connection.sendall(fetch.at(offset))
             offset = offset + step if offset + step <= last else 0
         if _records_bytes(answer) // produce.batch_bytes != batches:
-            raise BrokerAnswer(f"Fetch: {_records_bytes(answer)} bytes are not {batches} batches")
+            raise BrokerAnswer(
+                f"expected {batches} batches in a Fetch response, got {_records_bytes(answer)} "
+                "bytes"
+            )
     return Fetched(count, count * batches * produce.batch_bytes)
 
 
@@ -179,7 +185,9 @@ def _records_bytes(answer: memoryview) -> int:
     top = answer[FETCH_ERROR_AT : FETCH_ERROR_AT + 2]
     error = answer[FETCH_PARTITION_ERROR_AT : FETCH_PARTITION_ERROR_AT + 2]
     if top != _NO_ERROR or error != _NO_ERROR:
-        raise BrokerAnswer(f"Fetch: errors {top.hex()} and {error.hex()}")
+        raise BrokerAnswer(
+            f"Fetch failed with error 0x{top.hex()} and partition error 0x{error.hex()}"
+        )
     size = shift = 0
     at = FETCH_RECORDS_AT
     while answer[at] & 0x80:
@@ -188,5 +196,5 @@ def _records_bytes(answer: memoryview) -> int:
         at += 1
     size |= answer[at] << shift
     if size <= 1:
-        raise BrokerAnswer("Fetch: no records where the log has some")
+        raise BrokerAnswer("a Fetch response was empty although the log contains records")
     return size - 1

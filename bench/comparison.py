@@ -137,7 +137,7 @@ class Comparison(ABC, Generic[Brokers]):
             while not is_warm(shares) and time.perf_counter() < until:
                 shares.append(self._unreported_round(scenario, brokers))
             compiling = " ".join(f"{share:.0%}" for share in shares)
-            self._say(scenario, name, f"warmed up; its compiler's share of the CPU: {compiling}")
+            self._say(scenario, name, f"warm-up done; JIT share of CPU per round: {compiling}")
 
     def _unreported_round(self, scenario: Work[Brokers], brokers: Brokers) -> float:
         """Run a warm-up round, and return the share of broker CPU spent on JIT compilation."""

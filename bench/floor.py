@@ -91,7 +91,7 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
             for _ in range(len(frames) // len(fetch.frame)):
                 connection.sendall(head, socket.MSG_MORE)
                 sent = os.sendfile(connection.fileno(), log.fileno(), next(positions), size)
-                assert sent == size, "a blocking socket takes all of it"
+                assert sent == size, "sendfile on a blocking socket must send all bytes"
                 connection.sendall(_NO_TAGS)
 
         with _running(len(fetch.frame), serve) as floor:

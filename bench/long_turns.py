@@ -168,7 +168,7 @@ def _create(
     ]
     response = peer.call(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=600_000), 7)
     if refused := [topic for topic in response.topics if topic.error_code]:
-        raise SystemExit(f"a topic is refused: {refused[0]}")
+        raise SystemExit(f"the broker refused to create a topic: {refused[0]}")
 
 
 def _search(topics: Iterable[str], timestamp: int) -> Message:
@@ -194,29 +194,31 @@ def many_groups(directory: str, count: int) -> float:
             while peer.call(lookup, 2).error_code:
                 time.sleep(0.1)
         commits = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
-        broker.during("committing for each group", lambda: _pipelined(peer, commits, 8))
+        broker.during("OffsetCommit for each group", lambda: _pipelined(peer, commits, 8))
         new_id = init_producer_id.InitProducerIdRequest
         _pipelined(peer, (new_id(transactional_id=t, transaction_timeout_ms=1000) for t in ids), 4)
         broker.request("ListGroups", list_groups.ListGroupsRequest(), 5)
         stable = list_groups.ListGroupsRequest(states_filter=["Stable"])
-        broker.request("ListGroups that finds none", stable, 5)
+        broker.request("ListGroups with a filter that matches no group", stable, 5)
         broker.request("ListTransactions", list_transactions.ListTransactionsRequest(), 1)
         description = describe_groups.DescribeGroupsRequest(groups=ids)
-        broker.request("DescribeGroups of all", description, 5)
+        broker.request("DescribeGroups for all groups", description, 5)
         modern = consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=ids)
-        broker.request("ConsumerGroupDescribe of all", modern, 1)
+        broker.request("ConsumerGroupDescribe for all groups", modern, 1)
         share = share_group_describe.ShareGroupDescribeRequest(group_ids=ids)
-        broker.request("ShareGroupDescribe of all", share, 1)
+        broker.request("ShareGroupDescribe for all groups", share, 1)
         groups = [offset_fetch.OffsetFetchRequestGroup(group_id=g, topics=None) for g in ids]
-        broker.request("OffsetFetch of all", offset_fetch.OffsetFetchRequest(groups=groups), 8)
-        broker.during("periodic work: expiry", lambda: time.sleep(2 * PERIOD_S))
-        broker.request("DeleteTopics of what all have read", _deletion("t"), 5)
-        broker.during("their offsets go", lambda: time.sleep(PERIOD_S))
+        broker.request(
+            "OffsetFetch for all groups", offset_fetch.OffsetFetchRequest(groups=groups), 8
+        )
+        broker.during("periodic expiration checks", lambda: time.sleep(2 * PERIOD_S))
+        broker.request("DeleteTopics for the topic that all groups consume", _deletion("t"), 5)
+        broker.during("removing the deleted topic's offsets", lambda: time.sleep(PERIOD_S))
         _create(peer, ["t"], 1)
         again = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
         _pipelined(peer, again, 8)
         deletion = delete_groups.DeleteGroupsRequest(groups_names=ids)
-        broker.request("DeleteGroups of all", deletion, 2)
+        broker.request("DeleteGroups for all groups", deletion, 2)
         return broker.worst_ms
 
 
@@ -237,10 +239,10 @@ def many_partitions(directory: str, count: int) -> float:
             for name in names
         ]
         configs = describe_configs.DescribeConfigsRequest(resources=resources)
-        broker.request("DescribeConfigs of all", configs, 4)
-        broker.request("ListOffsets of all", _search(names, 1), 7)
+        broker.request("DescribeConfigs for all topics", configs, 4)
+        broker.request("ListOffsets for all topics", _search(names, 1), 7)
         _create(broker.peer, ["a-change"], 1)
-        title = "periodic work: retention, checkpoints, a snapshot of the metadata"
+        title = "periodic retention checks, checkpoints and a metadata snapshot"
         broker.during(title, lambda: time.sleep(2 * PERIOD_S))
         return broker.worst_ms
 
@@ -274,9 +276,9 @@ def changes_of_all(directory: str, count: int) -> float:
             until_it_has_logs(0)
 
         with running(f"{directory}/2", *voters, "node.id=2", "process.roles=broker") as other:
-            broker.during("CreateTopics of them all", create)
-            broker.during("the other broker dies: all change their leader or ISR", lose_other)
-        broker.during("DeleteTopics of them all", delete)
+            broker.during("CreateTopics for a topic with that many partitions", create)
+            broker.during("leader and ISR changes after the other broker dies", lose_other)
+        broker.during("DeleteTopics for that topic", delete)
         return 0.0
 
 
@@ -289,8 +291,8 @@ def many_segments(directory: str, count: int) -> float:
         batches = (batch_of(b"x", timestamp=first_ms + 10 * number) for number in range(count))
         _pipelined(broker.peer, (topic.produce_request({0: each}) for each in batches), 12)
     with running(directory) as broker:
-        broker.request("ListOffsets by time, after a start", _search("t", NOW_MS), 7)
-        broker.request("ListOffsets of the largest time", _search("t", -3), 7)
+        broker.request("ListOffsets by timestamp, after a restart", _search("t", NOW_MS), 7)
+        broker.request("ListOffsets for the maximum timestamp", _search("t", -3), 7)
         fetch = fetch_request(topic.fetch_topic({0: 0}, 12), isolation_level=1)
         broker.request("Fetch with read_committed", fetch, 12)
         short = [incremental_alter_configs.AlterableConfig(name="retention.ms", value="1")]
@@ -305,17 +307,22 @@ def many_segments(directory: str, count: int) -> float:
             while broker.peer.call(_search("t", -2), 7).topics[0].partitions[0].offset < count:
                 time.sleep(0.2)
 
-        broker.during("retention deletes them all", until_all_have_gone)
+        broker.during("deleting all segments by retention", until_all_have_gone)
         return broker.worst_ms
 
 
 def main() -> int:
     """Run each part whose size is not 0, and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--groups", type=int, default=100_000)
-    parser.add_argument("--partitions", type=int, default=10_000)
-    parser.add_argument("--segments", type=int, default=10_000)
-    parser.add_argument("--changed-partitions", type=int, default=9_999)
+    parser.add_argument("--groups", type=int, default=100_000, help="number of groups; 0 skips")
+    parser.add_argument("--partitions", type=int, default=10_000, help="number of topics; 0 skips")
+    parser.add_argument("--segments", type=int, default=10_000, help="number of segments; 0 skips")
+    parser.add_argument(
+        "--changed-partitions",
+        type=int,
+        default=9_999,
+        help="number of partitions that change at once; 0 skips",
+    )
     parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
     asked = parser.parse_args()
     if asked.serve:

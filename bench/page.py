@@ -38,23 +38,30 @@ def comparison_page(
     blocks: list[Block] = [
         *load_notices(other_load_cores),
         *map(Notice, notices),
-        f"Medians of {rounds} rounds. The ratio is the first broker's figure over the second's, "
-        "taken in each round. `bench/README.md` describes the scenarios.",
+        f"Each figure is the median of {rounds} round(s). The ratio is the first broker's result "
+        "divided by the second broker's, computed in each round. `bench/README.md` describes the "
+        "scenarios.",
     ]
     for section in sections:
         blocks += [Heading(section.title), section.introduction]
         blocks.append(report.table(section.scenarios, results, names))
         blocks += _cpu_charts(section.scenarios, results)
     blocks += [
-        Heading("Repeat it"),
+        Heading("Reproducing the results"),
         Code(command, "sh"),
-        f"Run of {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. {describe_machine()}.",
+        f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
+        f"Machine: {describe_machine()}.",
     ]
-    missed = f"Promises missed in this run: {report.missed(scenarios, results, names)}."
+    missed = f"Goals missed in this run: {report.missed(scenarios, results, names)}."
     if len(names) == 1:
-        summary = "Measured alone. With Java and Maven, `make bench` compares it with Apache Kafka."
-        return Page("comparison", f"How fast is {names[0]} here?", summary, blocks)
-    summary = f"Each gets the same work from the same clients, in turn. {missed}"
+        summary = (
+            "Only one broker was measured. If Java and Maven are installed, `make bench` "
+            "compares minikafka with Apache Kafka."
+        )
+        return Page("comparison", f"How fast is {names[0]} on this machine?", summary, blocks)
+    summary = (
+        f"The brokers ran the same workloads with the same clients, in alternating rounds. {missed}"
+    )
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 
 
@@ -64,17 +71,21 @@ def _cpu_charts(scenarios: Sequence[Reported], results: Results) -> list[Bars]:
         for figure in scenario.figures:
             if figure.label.startswith("broker CPU"):
                 by_unit.setdefault(figure.unit, []).extend(
-                    {"scenario": scenario.name, "who": who, "cpu": report.median(of, figure.key)}
-                    for who, of in results[scenario.name].items()
-                    if of and figure.key in of[0]
+                    {
+                        "scenario": scenario.name,
+                        "broker": name,
+                        "cpu": report.median(rounds, figure.key),
+                    }
+                    for name, rounds in results[scenario.name].items()
+                    if rounds and figure.key in rounds[0]
                 )
     return [
         Bars(
-            "CPU of the broker: less is better",
-            Table({"scenario": "scenario", "who": "", "cpu": f"CPU ({unit})"}, rows),
+            "Broker CPU (lower is better)",
+            Table({"scenario": "scenario", "broker": "", "cpu": f"CPU ({unit})"}, rows),
             "scenario",
             "cpu",
-            "who",
+            "broker",
         )
         for unit, rows in by_unit.items()
     ]

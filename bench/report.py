@@ -44,7 +44,7 @@ def _show(value: float | None) -> str:
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
-def _promise(figure: Figure, own: float, to_other: float | None) -> str:
+def _goal(figure: Figure, own: float, to_other: float | None) -> str:
     """Format the figure's goal and whether this run met it."""
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
@@ -54,8 +54,8 @@ def _promise(figure: Figure, own: float, to_other: float | None) -> str:
         ("≥", operator.ge, figure.ratio_at_least),
     ):
         if bound is not None:
-            verdict = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
-            return f"{sign} {bound} × {verdict}"
+            status = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
+            return f"{sign} {bound} × {status}"
     return ""
 
 
@@ -79,9 +79,7 @@ def _cells(
     own = sorted(figures[figure.key] for figures in rounds[names[0]])
     cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
     # Goals are relative to Apache Kafka, so they do not apply to a comparison with a baseline.
-    cells["promise"] = (
-        "" if BASELINE in names[:2] else _promise(figure, medians[names[0]], ratios[0])
-    )
+    cells["goal"] = "" if BASELINE in names[:2] else _goal(figure, medians[names[0]], ratios[0])
     return cells
 
 
@@ -123,7 +121,7 @@ def closing_line(rounds: int, path: Path) -> str:
 
 
 def missed(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> int:
-    return sum("MISSED" in row["promise"] for row in rows(scenarios, results, names))
+    return sum("MISSED" in row["goal"] for row in rows(scenarios, results, names))
 
 
 def _package(name: str) -> str | None:

@@ -6,7 +6,7 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import contestants
+from bench.__main__ import DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP, STRICT_HELP, contestants
 from bench.comparison import BrokerComparison
 from bench.scenario import Scenario
 
@@ -14,11 +14,15 @@ from bench.scenario import Scenario
 def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -> int:
     """Run the scenarios selected on the command line, and return the exit status."""
     parser = argparse.ArgumentParser(prog=f"python -m {module}", description=description)
-    parser.add_argument("--rounds", type=int, default=1, help="alternations per scenario")
-    parser.add_argument("--only", action="append", choices=[each.name for each in scenarios])
-    parser.add_argument("--reference", choices=["kafka", "none"], default="kafka")
-    parser.add_argument("--directory", type=Path, help="where the brokers keep their data")
-    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    parser.add_argument("--rounds", type=int, default=1, help=ROUNDS_HELP)
+    parser.add_argument(
+        "--only", action="append", choices=[each.name for each in scenarios], help=ONLY_HELP
+    )
+    parser.add_argument(
+        "--reference", choices=["kafka", "none"], default="kafka", help="the broker to compare with"
+    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     options = parser.parse_args()
     chosen = [each for each in scenarios if not options.only or each.name in options.only]
     # Apache Kafka keeps a file open for each partition.

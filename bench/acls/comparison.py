@@ -35,7 +35,7 @@ class AclComparison(ClusterComparison):
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        assert node_count == 1, "a secured cluster has one node"
+        assert node_count == 1, "the ACL comparison supports only single-node clusters"
         users, password = services(LOAD_TEAM), secrets.token_hex()
         entry = jaas_entry("PLAIN", {f"user_{user}": password for user in users})
         settings = settings | {
@@ -55,7 +55,7 @@ class AclComparison(ClusterComparison):
                 acls = all_acls()
                 results = cluster.ask(CreateAclsRequest(creations=acls), 3).results
                 assert not any(each.error_code for each in results), results
-                cluster.until("all ACLs to act", lambda: _acl_count(cluster) == len(acls))
+                cluster.until("all ACLs to take effect", lambda: _acl_count(cluster) == len(acls))
             yield cluster
 
 

@@ -8,7 +8,14 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import BASELINE_HELP, contestants
+from bench.__main__ import (
+    BASELINE_HELP,
+    DIRECTORY_HELP,
+    ONLY_HELP,
+    ROUNDS_HELP,
+    STRICT_HELP,
+    contestants,
+)
 from bench.cluster.comparison import ClusterComparison
 from bench.cluster.failover import KillController, KillFollower, KillLeader
 from bench.cluster.partitions import ReplicatedPartitions
@@ -36,19 +43,26 @@ def main() -> int:
     scenarios = [*usual, ReplicatedPartitions(1_000), ReplicatedPartitions(10_000)]
     names = [each.name for each in scenarios]
     parser = argparse.ArgumentParser(prog="python -m bench.cluster", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="alternations per scenario")
+    parser.add_argument("--rounds", type=int, default=5, help=ROUNDS_HELP)
     parser.add_argument(
         "--only",
         action="append",
         choices=names,
-        help="by default all but the partitions",
+        help=f"{ONLY_HELP} (default: all except the partitions-* scenarios)",
     )
-    parser.add_argument("--subject", choices=["minikafka", "kafka"], default="minikafka")
-    parser.add_argument("--reference", choices=["kafka", "none"], help="by default kafka")
-    parser.add_argument("--directory", type=Path, help="where the nodes keep their data")
-    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    parser.add_argument(
+        "--subject",
+        choices=["minikafka", "kafka"],
+        default="minikafka",
+        help="the broker to measure",
+    )
+    parser.add_argument(
+        "--reference", choices=["kafka", "none"], help="the broker to compare with (default: kafka)"
+    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
-    parser.add_argument("--list", action="store_true", help="name the scenarios and end")
+    parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     options = parser.parse_args()
     if options.list:
         print("\n".join(names))

@@ -49,7 +49,9 @@ class ClusterComparison(Comparison[RunningCluster]):
         self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
     ) -> Iterator[RunningCluster]:
         first = scenarios[0]
-        assert isinstance(first, ClusterScenario), "`run` takes no other work"
+        assert isinstance(first, ClusterScenario), (
+            "a cluster comparison runs only cluster scenarios"
+        )
         settings = settings_for(scenarios, SETTINGS | (ONE_NODE if first.node_count == 1 else {}))
         cluster = self._cluster(name, directory, first.node_count, settings)
         for node in cluster.nodes:

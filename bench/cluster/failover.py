@@ -50,7 +50,7 @@ class Probe:
     def _leader(self) -> Node:
         found = self._cluster.partition(self._topic)
         if found is None or found.leader_id < 0:
-            raise ConnectionError("nobody leads")
+            raise ConnectionError(f"topic {self._topic} has no leader")
         return self._cluster[found.leader_id]
 
     def _produce(self, topic: Topic) -> None:
@@ -68,7 +68,7 @@ class Probe:
     def wait_for_one_after(self, moment: float) -> None:
         deadline = time.monotonic() + _PATIENCE_S
         while self.acked[-1] <= moment:
-            assert time.monotonic() < deadline, f"nothing acknowledged for {_PATIENCE_S} s"
+            assert time.monotonic() < deadline, f"no write was acknowledged for {_PATIENCE_S} s"
             time.sleep(0.005)
 
     def stop(self) -> None:
@@ -88,7 +88,9 @@ def metadata_back_ms(cluster: RunningCluster, since: float) -> float:
                         return (time.monotonic() - since) * 1000
             except OSError:
                 continue
-        assert time.monotonic() < since + _PATIENCE_S, "no topic can be created"
+        assert time.monotonic() < since + _PATIENCE_S, (
+            f"no node could create a topic within {_PATIENCE_S} s"
+        )
         time.sleep(_EVERY_S)
 
 
@@ -107,10 +109,12 @@ class Failover(ClusterScenario):
 
     who: ClassVar[str]
     figures = (
-        Figure("gap_ms", "nothing acknowledged (probe every 20 ms)", "ms", at_most=1000),
-        Figure("librdkafka_ms", "nothing acknowledged to librdkafka", "ms"),
-        Figure("metadata_ms", "kill → a topic can be created", "ms", at_most=1000),
-        Figure("rejoin_s", "exec → in the ISR again", "s", 0.5),
+        Figure("gap_ms", "longest write outage, probed every 20 ms", "ms", at_most=1000),
+        Figure("librdkafka_ms", "longest write outage for librdkafka", "ms"),
+        Figure(
+            "metadata_ms", "time from the kill until a topic can be created", "ms", at_most=1000
+        ),
+        Figure("rejoin_s", "time from the restart until the node is in the ISR", "s", 0.5),
     )
 
     def __init__(self) -> None:
@@ -153,7 +157,9 @@ class Failover(ClusterScenario):
     def _calm(self, true: Callable[[], bool]) -> None:
         deadline = time.monotonic() + _PATIENCE_S
         while not true():
-            assert time.monotonic() < deadline, "librdkafka gets nothing acknowledged"
+            assert time.monotonic() < deadline, (
+                "the librdkafka producer received no acknowledgement"
+            )
             time.sleep(0.01)
         time.sleep(_CALM_S)
 

@@ -27,13 +27,13 @@ class ReplicatedPartitions(ClusterScenario):
         self.name = f"partitions-{count}"
         self._names = [f"t{number}" for number in range(count // _PER_TOPIC)]
         self.figures = (
-            Figure("created_s", "CreateTopics → all in sync", "s", 0.5),
-            Figure("produced_s", "then each took a produce, 100 in a request", "s"),
-            Figure("cpu_s", "CPU of the three for both", "s"),
-            Figure("rss_mb", "RSS of the three", "MB", 0.4),
-            Figure("led_s", "kill -9 of one → all are led by others", "s"),
-            Figure("back_s", "its start → all in sync", "s"),
-            Figure("rss_after_mb", "RSS of the three then", "MB"),
+            Figure("created_s", "time from CreateTopics until all replicas are in sync", "s", 0.5),
+            Figure("produced_s", "time to produce to every partition, 100 per request", "s"),
+            Figure("cpu_s", "CPU of all nodes for creating and producing", "s"),
+            Figure("rss_mb", "RSS of all nodes", "MB", 0.4),
+            Figure("led_s", "time from kill -9 of a node until its leaders have moved", "s"),
+            Figure("back_s", "time from its restart until all replicas are in sync", "s"),
+            Figure("rss_after_mb", "RSS of all nodes after the restart", "MB"),
         )
 
     def run(self, cluster: RunningCluster) -> Figures:
@@ -71,7 +71,9 @@ class ReplicatedPartitions(ClusterScenario):
         deadline = time.monotonic() + _PATIENCE_S
         for name in self._names:
             while not self._is(cluster, name, in_sync):
-                assert time.monotonic() < deadline, f"{name}: not {in_sync} in sync"
+                assert time.monotonic() < deadline, (
+                    f"the partitions of {name} did not all reach {in_sync} in-sync replicas"
+                )
                 time.sleep(_RETRY_S)
 
     def _is(self, cluster: RunningCluster, name: str, in_sync: int) -> bool:
@@ -105,7 +107,7 @@ def produce_to_all(topic: Topic, indexes: list[int], batch: bytes) -> None:
     """Produce a batch to each partition in one request with acks=all, retrying those that fail."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while indexes:
-        assert time.monotonic() < deadline, f"{topic.name}: {indexes} take nothing"
+        assert time.monotonic() < deadline, f"partitions {indexes} of {topic.name} reject writes"
         request = topic.produce_request(dict.fromkeys(indexes, batch), timeout_ms=30_000)
         (answer,) = topic.peer.call(request, 12).responses
         indexes = [each.index for each in answer.partition_responses if each.error_code]

@@ -38,7 +38,7 @@ class Roles:
         ids = [self.leader.node_id, self.follower.node_id, self.controller.node_id]
         cluster.create_topic(self.topic, assignment=[ids])
         # The leader may learn of its leadership later than the other brokers do.
-        cluster.until("its leader to lead", self._leads)
+        cluster.until("the new topic's leader to be ready", self._leads)
 
     def _leads(self) -> bool:
         with self.leader.peer() as peer:
@@ -64,7 +64,7 @@ def delete_topics(cluster: RunningCluster, *topics: str) -> None:
         return not any(name.startswith(prefixes) for name in names)
 
     cluster.until("topics to be deleted", deleted)
-    cluster.until("their files to go", removed)
+    cluster.until("the files of the deleted topics to be removed", removed)
 
 
 def pids_of(nodes: Sequence[Node | Floor]) -> list[int]:

@@ -25,10 +25,10 @@ class StartUp(ClusterScenario):
     name = "start"
     fresh: ClassVar[bool] = True
     figures = (
-        Figure("first_s", "exec of three → first acked RF 3 produce", "s", 0.15),
-        Figure("cpu_s", "CPU of the three until then", "s"),
-        Figure("rss_mb", "RSS of the three, idle", "MB", 0.2),
-        Figure("idle_cpu", "CPU of the three, idle", "ms/s"),
+        Figure("first_s", "time from start to the first replicated write", "s", 0.15),
+        Figure("cpu_s", "CPU of all nodes until that write", "s"),
+        Figure("rss_mb", "RSS of all nodes when idle", "MB", 0.2),
+        Figure("idle_cpu", "CPU of all nodes when idle", "ms/s"),
     )
 
     def run(self, cluster: RunningCluster) -> Figures:
@@ -37,7 +37,7 @@ class StartUp(ClusterScenario):
             node.spawn()
         deadline = started + _PATIENCE_S
         while not self._produced(cluster):
-            assert time.monotonic() < deadline, "nothing is acknowledged"
+            assert time.monotonic() < deadline, "the new cluster did not acknowledge a write"
             time.sleep(_RETRY_S)
         first_s, spent_s = time.monotonic() - started, cpu_s(pids_of(cluster.nodes))
         cluster.wait_unfenced()

@@ -42,11 +42,11 @@ class ProduceReplicated(ClusterScenario):
         self._total_bytes = total_bytes
         self._records = frames.records_filling(batch_bytes, _RECORD_BYTES)
         self.figures = (
-            Figure("cpu_s_per_gb", "CPU of the three brokers", "s/GB"),
+            Figure("cpu_s_per_gb", "CPU of all brokers", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "CPU of the client", "s/GB"),
-            Figure("others", "cores busy with other things", ""),
-            Figure("rss_mb", "RSS of the three afterwards", "MB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
+            Figure("others", "cores used by other processes", ""),
+            Figure("rss_mb", "RSS of all brokers afterwards", "MB"),
         )
 
     def run(self, cluster: RunningCluster) -> Figures:
@@ -83,8 +83,8 @@ class OneAtATime(ClusterScenario):
     name = "latency"
     warm_up_rounds: ClassVar[int] = 3
     figures = (
-        Figure("p50_ms", "acknowledged, p50", "ms", 1.0),
-        Figure("p99_ms", "acknowledged, p99", "ms"),
+        Figure("p50_ms", "produce latency, p50", "ms", 1.0),
+        Figure("p99_ms", "produce latency, p99", "ms"),
     )
     _count = 2000
 
@@ -111,8 +111,8 @@ class EndToEnd(ClusterScenario):
     name = "end-to-end"
     warm_up_rounds: ClassVar[int] = 2
     figures = (
-        Figure("p50_ms", "produce → consumer, p50", "ms", at_most=5),
-        Figure("p99_ms", "produce → consumer, p99", "ms"),
+        Figure("p50_ms", "end-to-end latency, p50", "ms", at_most=5),
+        Figure("p99_ms", "end-to-end latency, p99", "ms"),
     )
     _count = 4000
     _every_s = 0.001

@@ -69,7 +69,7 @@ class Heartbeats(Scenario):
 
     name = "heartbeats"
     figures = (
-        Figure("cpu_us", "broker CPU, a group of 1,000 members", "µs/heartbeat", 1.0),
+        Figure("cpu_us", "broker CPU, group of 1,000 members", "µs/heartbeat", 1.0),
         Figure("per_s", "throughput", "heartbeats/s", more_is_better=True),
     )
     MEMBERS = 1_000
@@ -116,9 +116,9 @@ class Rebalances(Scenario):
     name = "rebalances"
     fresh = True
     figures = (
-        Figure("join_s", "a third member joins, until all partitions are shared", "s", 1.05),
-        Figure("leave_s", "it leaves", "s", 1.05),
-        Figure("death_s", "it falls silent", "s", 1.05),
+        Figure("join_s", "rebalance time after a third member joins", "s", 1.05),
+        Figure("leave_s", "rebalance time after a member leaves", "s", 1.05),
+        Figure("death_s", "rebalance time after a member stops heartbeating", "s", 1.05),
     )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -138,7 +138,7 @@ def _settle(members: list[Member]) -> float:
     """Send heartbeats until the members share all partitions evenly. Return the seconds elapsed."""
     started = time.monotonic()
     while not _is_balanced(members):
-        assert time.monotonic() - started < 120, "the group does not settle"
+        assert time.monotonic() - started < 120, "the group did not rebalance within 120 s"
         member = min(members, key=lambda each: each.due_at)
         time.sleep(max(0, member.due_at - time.monotonic()))
         member.heartbeat()

@@ -27,9 +27,9 @@ class OffsetsLoad(Scenario):
     name = "offsets-load"
     fresh = True
     figures = (
-        Figure("readable_s", "exec → the offsets of all groups can be read", "s", 0.5),
-        Figure("cpu_s", "CPU of the broker until then", "s"),
-        Figure("longest_ms", "longest answer to others meanwhile", "ms"),
+        Figure("readable_s", "time from start until committed offsets are readable", "s", 0.5),
+        Figure("cpu_s", "broker CPU during that time", "s"),
+        Figure("longest_ms", "longest response time while offsets are loading", "ms"),
     )
 
     def run(self, broker: RunningBroker) -> Figures:

@@ -33,7 +33,7 @@ class Queue(Scenario):
 
     name = "queue"
     figures = (
-        Figure("cpu_s", "broker CPU, a queue of four workers", "s per million records", 0.5),
+        Figure("cpu_s", "broker CPU, share group of four workers", "s per million records", 0.5),
         Figure("per_s", "throughput", "records/s", more_is_better=True),
     )
     # With the default heartbeat interval, workers would wait five seconds for their partitions.

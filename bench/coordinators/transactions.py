@@ -28,8 +28,8 @@ class Transactions(Scenario):
         self.figures = (
             Figure("cpu_us", f"broker CPU, transactions of {records} × 100 B", "µs each", 1.0),
             Figure("per_s", "throughput", "transactions/s", more_is_better=True),
-            Figure("p50_ms", "commit, p50", "ms", 1.0),
-            Figure("p99_ms", "p99", "ms"),
+            Figure("p50_ms", "commit latency, p50", "ms", 1.0),
+            Figure("p99_ms", "commit latency, p99", "ms"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:

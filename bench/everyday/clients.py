@@ -129,7 +129,7 @@ class PerfTest:
         try:
             apache.install()
         except RuntimeError as error:
-            return f"kafka-producer-perf-test comes with Apache Kafka: {error}"
+            return f"kafka-producer-perf-test needs Apache Kafka ({error})"
         return None
 
     def run(self, cluster: RunningCluster, topics: EndOffsets) -> Outcome:

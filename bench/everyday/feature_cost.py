@@ -8,6 +8,7 @@ from pathlib import Path
 from harness.broker import Software
 
 from bench import report
+from bench.__main__ import DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP, STRICT_HELP
 from bench.cluster.comparison import ClusterComparison
 from bench.everyday.load import Load, runnable
 from bench.everyday.rounds import LoadFailed
@@ -27,10 +28,12 @@ def run_feature_cost(
     `rounds` is the default of the `--rounds` option.
     """
     parser = argparse.ArgumentParser(prog=f"python -m bench.{name}", description=description)
-    parser.add_argument("--rounds", type=int, default=rounds, help="alternations per load")
-    parser.add_argument("--only", action="append", choices=[each.name for each in loads])
-    parser.add_argument("--directory", type=Path, help="where the brokers keep their data")
-    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    parser.add_argument("--rounds", type=int, default=rounds, help=ROUNDS_HELP)
+    parser.add_argument(
+        "--only", action="append", choices=[each.name for each in loads], help=ONLY_HELP
+    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
@@ -45,7 +48,7 @@ def run_feature_cost(
             with interrupt_on_termination():
                 contest.run(loads)
         except LoadFailed as error:
-            sys.exit(f"The benchmark has failed: {error}")
+            sys.exit(f"The benchmark failed: {error}")
         except KeyboardInterrupt:
             return 130
     names = list(contestants)

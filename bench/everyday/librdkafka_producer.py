@@ -30,7 +30,7 @@ def _value(random: Random) -> bytes:
 
 def _refused(error: KafkaError | None, _message: Message) -> None:
     if error is not None:
-        sys.exit(f"a record was refused: {error}")
+        sys.exit(f"a record could not be delivered: {error}")
 
 
 def _send(
@@ -45,7 +45,7 @@ def _send(
             except BufferError:
                 producer.poll(0.001)
     if producer.flush(_PATIENCE_S):
-        sys.exit(f"waited {_PATIENCE_S} s for the last acknowledgements")
+        sys.exit(f"timed out after {_PATIENCE_S} s waiting for the last acknowledgements")
 
 
 def main(bootstrap: str, topic: str, count: int) -> None:

@@ -61,8 +61,8 @@ class Load(ClusterScenario):
         if client.reads_along:
             self.figures = (
                 cpu,
-                Figure("p50_ms", "producer → consumer, p50", "ms", latency_ratio_at_most),
-                Figure("p99_ms", "producer → consumer, p99", "ms", latency_ratio_at_most),
+                Figure("p50_ms", "end-to-end latency, p50", "ms", latency_ratio_at_most),
+                Figure("p99_ms", "end-to-end latency, p99", "ms", latency_ratio_at_most),
             )
         else:
             rate = Figure("records_per_s", "throughput", "records/s", more_is_better=True)
@@ -118,7 +118,7 @@ def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
     one_of_each = {type(load.client): load.client for load in loads}
     lacks = {kind: client.install() for kind, client in one_of_each.items()}
     sentences = [
-        f"Left out: {_names(load for load in loads if type(load.client) is kind)}, because {lack}."
+        f"Skipping {_names(load for load in loads if type(load.client) is kind)} because {lack}."
         for kind, lack in lacks.items()
         if lack is not None
     ]
@@ -136,8 +136,9 @@ def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
     if not cold:
         return []
     return [
-        f"Apache Kafka still spent much of its CPU on compiling in {', '.join(cold)}. That is not "
-        "charged to it, but it would do better when warm: raise --warm-up, or quieten the machine."
+        f"Apache Kafka still spent much of its CPU on JIT compilation in {', '.join(cold)}. That "
+        "time is excluded from its results, but a warm JVM would be faster. Increase --warm-up, "
+        "or reduce the other load on the machine."
     ]
 
 

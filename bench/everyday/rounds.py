@@ -49,10 +49,11 @@ class Outcome:
         if stored != self.acknowledged or self.unread or self.surplus:
             raise LoadFailed(
                 f"{self.acknowledged:,} records were acknowledged and {stored:,} stored; "
-                f"{self.unread:,} were never read, {self.surplus:,} read too often"
+                f"{self.unread:,} were never read, and {self.surplus:,} were duplicated or "
+                "unexpected"
             )
         if self.measured <= 0:
-            raise LoadFailed("the round was over before its measurement began")
+            raise LoadFailed("the client finished before the measurement started")
 
 
 def end_offsets(cluster: RunningCluster, topics: Sequence[str]) -> EndOffsets:
@@ -107,7 +108,7 @@ class Program:
         code = self.process.wait()
         self.complaints.seek(0)
         said = self.complaints.read()[-2000:].strip()
-        return LoadFailed(f"the client ended with exit code {code}: {said}")
+        return LoadFailed(f"the client exited with status {code}: {said}")
 
 
 @contextmanager

@@ -49,7 +49,7 @@ class TlsComparison(ClusterComparison):
         # Import late, because the rest of the benchmark works without the `cryptography` package.
         from harness.certificates import Identity
 
-        assert node_count == 1, "a secured cluster has one node"
+        assert node_count == 1, "the TLS comparison supports only single-node clusters"
         authority = Identity("CN=authority")
         directory.mkdir(parents=True)
         key_store = Identity("CN=broker", authority).write_pem(directory / "broker.pem")

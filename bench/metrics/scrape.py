@@ -32,7 +32,7 @@ def main() -> int:
     ):
         _fill(broker)
         longest_ms = [_scrape(broker, f"{broker.host}:{port}") for _ in range(_SCRAPES)]
-    print(f"longest wait {max(longest_ms):.1f} ms; the goal is {GOAL_MS} ms")
+    print(f"The longest response time was {max(longest_ms):.1f} ms. The goal is {GOAL_MS} ms.")
     return int(max(longest_ms) > GOAL_MS)
 
 
@@ -68,8 +68,9 @@ def _scrape(broker: RunningBroker, address: str) -> float:
         usage = watch.read()
     assert text.count("\nkafka_consumergroup_lag{") == GROUPS
     print(
-        f"{len(text) / 1e6:.0f} MB in {usage.elapsed_s:.2f} s, {usage.broker_cpu_s:.2f} s of CPU; "
-        f"the longest of {len(waits_ms)} waits {max(waits_ms):.1f} ms"
+        f"Scraped {len(text) / 1e6:.0f} MB in {usage.elapsed_s:.2f} s, using "
+        f"{usage.broker_cpu_s:.2f} s of broker CPU. The slowest of {len(waits_ms)} concurrent "
+        f"requests took {max(waits_ms):.1f} ms."
     )
     return max(waits_ms)
 

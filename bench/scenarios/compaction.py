@@ -58,16 +58,21 @@ class Compaction(Scenario):
         self.figures = (
             Figure(
                 "mb_per_s",
-                f"log of {record_bytes} B values, {records // keys} per key",
+                f"compaction rate, {record_bytes} B values, {records // keys} per key",
                 "MB/s",
                 more_is_better=True,
                 ratio_at_least=1.5 if varied else None,
             ),
             Figure("cpu_s_per_gb", "broker CPU", "s/GB"),
-            Figure("before_p99_ms", "one acked produce at a time before, p99", "ms"),
-            Figure("p50_ms", "during compaction, p50", "ms"),
-            Figure("p99_ms", "during compaction, p99", "ms", 1.0),
-            Figure("beside_mb_per_s", "compaction meanwhile", "MB/s", more_is_better=True),
+            Figure("before_p99_ms", "produce latency before compaction, p99", "ms"),
+            Figure("p50_ms", "produce latency during compaction, p50", "ms"),
+            Figure("p99_ms", "produce latency during compaction, p99", "ms", 1.0),
+            Figure(
+                "beside_mb_per_s",
+                "compaction rate with a concurrent producer",
+                "MB/s",
+                more_is_better=True,
+            ),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -175,7 +180,7 @@ class Compaction(Scenario):
         assert answer.responses[0].error_code == 0
         began = time.perf_counter()
         while not checkpoint.exists() or done not in checkpoint.read_text():
-            assert time.perf_counter() < began + PATIENCE_S, f"{topic} is not clean"
+            assert time.perf_counter() < began + PATIENCE_S, f"{topic} was not compacted in time"
             meanwhile()
         return time.perf_counter() - began
 

@@ -47,7 +47,7 @@ class Announced(Scenario):
     def __init__(self, *, peers: int, announced_bytes: int) -> None:
         self.peers = peers
         self.announced_bytes = announced_bytes
-        what = f"RSS per peer that announces {announced_bytes >> 20} MiB"
+        what = f"RSS per client that announces {announced_bytes >> 20} MiB"
         self.figures = (Figure("rss_kb_each", what, "kB", at_most=1000),)
 
     def run(self, broker: RunningBroker) -> Figures:

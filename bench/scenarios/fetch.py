@@ -34,9 +34,9 @@ class FetchLog(Scenario):
         size = f"{fetch_bytes >> 20} MiB" if fetch_bytes >= 1 << 20 else f"{fetch_bytes >> 10} KiB"
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, {size} per fetch, {in_flight} in flight", "s/GB"),
-            Figure("user_s_per_gb", "of it in user mode", "s/GB"),
+            Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:

@@ -32,9 +32,9 @@ class ProduceBatches(Scenario):
         batch = f"{self.records} × {record_bytes} B"
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, batches of {batch}", "s/GB"),
-            Figure("user_s_per_gb", "of it in user mode", "s/GB"),
+            Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -46,7 +46,9 @@ class ProduceBatches(Scenario):
             admin.create_topic(topic)
             figures = self._measure(broker, produce)
             stored = admin.end_offset(topic)
-            assert stored == (count + IN_FLIGHT) * self.records, f"{stored} records are stored"
+            assert stored == (count + IN_FLIGHT) * self.records, (
+                f"the log has an unexpected record count: {stored}"
+            )
             admin.delete_topic(topic)
         wait_until_removed(broker, topic)
         return figures
@@ -73,7 +75,7 @@ def wait_until_removed(broker: RunningBroker, topic: str) -> None:
     """
     deadline = time.perf_counter() + 60
     while any(broker.log_dir.glob(f"{topic}*")):
-        assert time.perf_counter() < deadline, f"{topic} is still on the disk"
+        assert time.perf_counter() < deadline, f"the files of {topic} were not removed"
         time.sleep(0.02)
 
 
@@ -91,7 +93,7 @@ class SmallRequests(Scenario):
         self.figures = (
             Figure("cpu_us_per_request", f"broker CPU, 1 × 100 B, {where}", "µs/request"),
             Figure("requests_per_s", "throughput", "requests/s", more_is_better=True),
-            Figure("client_cpu_us_per_request", "the client's own CPU", "µs/request"),
+            Figure("client_cpu_us_per_request", "client CPU", "µs/request"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -130,8 +132,8 @@ class AckLatency(Scenario):
 
     name = "latency"
     figures = (
-        Figure("p50_ms", "one acked produce at a time, p50", "ms"),
-        Figure("p99_ms", "p99", "ms"),
+        Figure("p50_ms", "produce latency, p50", "ms"),
+        Figure("p99_ms", "produce latency, p99", "ms"),
         Figure("cpu_us_per_request", "broker CPU", "µs/request"),
     )
 

@@ -49,7 +49,7 @@ class Way(NamedTuple):
 PRODUCERS = {
     "SDK `send`": Way(produce.send, goal=1.3),
     CONFLUENT: Way(produce.confluent),
-    f"{CONFLUENT}, its defaults": Way(partial(produce.confluent, defaults=True)),
+    f"{CONFLUENT}, default settings": Way(partial(produce.confluent, defaults=True)),
     "SDK `send_many`": Way(produce.send_many),
     "aiokafka": Way(produce.aiokafka, 0.1),
 }
@@ -57,7 +57,7 @@ PRODUCERS_OF_UNIQUE_KEYS = {"SDK `send`": Way(produce.send), CONFLUENT: Way(prod
 CONSUMERS = {
     "SDK `async for`": Way(consume.async_for, goal=1.0),
     CONFLUENT: Way(consume.confluent),
-    f"{CONFLUENT}, its defaults": Way(partial(consume.confluent, defaults=True)),
+    f"{CONFLUENT}, default settings": Way(partial(consume.confluent, defaults=True)),
     "SDK `batches()`": Way(consume.batches),
     "SDK `batches()`, only `values()`": Way(partial(consume.batches, values_only=True)),
     "aiokafka": Way(consume.aiokafka),
@@ -147,7 +147,7 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
 PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "produce": partial(cpu_rows, "produce", PRODUCERS),
     "unique-keys": partial(
-        cpu_rows, "produce, no key twice", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
+        cpu_rows, "produce, unique keys", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
     ),
     "consume": partial(cpu_rows, "consume", CONSUMERS),
     "latency": latency_rows,
@@ -174,9 +174,13 @@ def save(rows: list[Row], broker: str) -> Path:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.sdk")
-    parser.add_argument("bootstrap", nargs="?", help="HOST:PORT, else a broker is started")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", choices=PARTS, action="append")
+    parser.add_argument(
+        "bootstrap", nargs="?", help="the broker's HOST:PORT (default: start a local broker)"
+    )
+    parser.add_argument("--rounds", type=int, default=5, help="number of rounds (default: 5)")
+    parser.add_argument(
+        "--only", choices=PARTS, action="append", help="run only this part; may be repeated"
+    )
     arguments = parser.parse_args()
     bootstrap = name = arguments.bootstrap
     with ExitStack() as stack:
@@ -188,7 +192,7 @@ def main() -> int:
             stack.enter_context(machine_awake())
         print(f"broker: {name}")
         rows = uvloop.run(compare(bootstrap, arguments))
-    print(save(rows, name))
+    print(f"All rounds are saved in {save(rows, name)}")
     return 0 if all(row.met for row in rows) else 1
 
 

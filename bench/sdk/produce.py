@@ -80,4 +80,4 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
 
 def _flush(producer: ConfluentProducer) -> None:
     if left := producer.flush(30):
-        raise TimeoutError(f"confluent-kafka has not delivered {left} records")
+        raise TimeoutError(f"confluent-kafka did not deliver {left} records within 30 s")

@@ -27,18 +27,20 @@ class Partitions(Scenario):
         self.name = f"partitions-{count}"
         self._count = count
         self.figures = (
-            Figure("created_s", "CreateTopics → last partition took a produce", "s", 0.2),
-            Figure("cpu_s", "CPU of the broker for it", "s"),
-            Figure("longest_ms", "longest answer to another connection meanwhile", "ms", 1.0),
-            Figure("meanwhile_p99_ms", "answers to it, p99", "ms"),
-            Figure("connecting_ms", "to a new connection after each CreateTopics", "ms", 1.0),
-            Figure("rss_mb", "RSS with them", "MB", 0.4),
+            Figure(
+                "created_s", "time from CreateTopics until the last partition is writable", "s", 0.2
+            ),
+            Figure("cpu_s", "broker CPU during creation", "s"),
+            Figure("longest_ms", "another client's latency during creation, max", "ms", 1.0),
+            Figure("meanwhile_p99_ms", "another client's latency during creation, p99", "ms"),
+            Figure("connecting_ms", "first response on a new connection, max", "ms", 1.0),
+            Figure("rss_mb", "RSS with all partitions", "MB", 0.4),
             Figure("open_files", "open files", ""),
-            Figure("idle_cpu", "CPU while nothing is asked", "ms/s", at_most=10),
-            Figure("produce_ms", "produce to one of them, p50", "ms"),
-            Figure("produce_p99_ms", "produce to one of them, p99", "ms"),
-            Figure("metadata_ms", "Metadata of 1,000 of them, p50", "ms"),
-            Figure("killed_s", "kill -9, then all of them answer", "s"),
+            Figure("idle_cpu", "broker CPU when idle", "ms/s", at_most=10),
+            Figure("produce_ms", "produce latency, p50", "ms"),
+            Figure("produce_p99_ms", "produce latency, p99", "ms"),
+            Figure("metadata_ms", "Metadata latency for 1,000 partitions, p50", "ms"),
+            Figure("killed_s", "restart after kill -9, until all partitions respond", "s"),
         )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -145,9 +147,9 @@ def until_answered(broker: RunningBroker, name: str, count: int) -> None:
         try:
             with traffic.connect(broker) as peer:
                 while traffic.answered(peer, name, traffic.PARTITIONS_PER_TOPIC) < count:
-                    assert time.monotonic() < deadline, "not all partitions answer"
+                    assert time.monotonic() < deadline, "some partitions did not become available"
                     time.sleep(0.005)
             return
         except ConnectionError:
-            assert time.monotonic() < deadline, "nobody answers"
+            assert time.monotonic() < deadline, "the broker did not accept connections"
             time.sleep(0.005)

@@ -26,11 +26,11 @@ class Restart(Scenario):
     fresh = True
     new_memory_bytes = RECORDS * RECORD_BYTES * PARTITIONS
     figures = (
-        Figure("first_s", "exec → first partition answers after kill -9", "s", 1.0),
-        Figure("all_s", "exec → all partitions answer", "s", 1.0),
-        Figure("cpu_s", "CPU of the broker until then", "s"),
-        Figure("rss_mb", "RSS then", "MB"),
-        Figure("clean_s", "exec → all partitions answer after a clean stop", "s", 1.0),
+        Figure("first_s", "restart after kill -9, until the first partition responds", "s", 1.0),
+        Figure("all_s", "restart after kill -9, until all partitions respond", "s", 1.0),
+        Figure("cpu_s", "broker CPU for that restart", "s"),
+        Figure("rss_mb", "RSS after that restart", "MB"),
+        Figure("clean_s", "restart after a clean shutdown, until all partitions respond", "s", 1.0),
     )
 
     def run(self, broker: RunningBroker) -> Figures:

@@ -37,7 +37,7 @@ def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
     """Produce the batch, retrying until the partition accepts it."""
     deadline = time.monotonic() + TIMEOUT_S
     while topic.produce(batch, partition=partition).error_code:
-        assert time.monotonic() < deadline, f"{topic.name}-{partition} takes nothing"
+        assert time.monotonic() < deadline, f"{topic.name}-{partition} keeps rejecting writes"
         time.sleep(_RETRY_S)
 
 

@@ -35,11 +35,16 @@ class WideRequests(Scenario):
     name = "wide-requests"
     figures = (
         Figure("fetch_ms", "broker CPU, Fetch of 1,000 partitions without a session", "ms"),
-        Figure("metadata_ms", "Metadata of all 10,000 partitions, p50", "ms", 1.0),
-        Figure("others_ms", "longest answer to another connection meanwhile", "ms", at_most=10),
-        Figure("anew_ms", "the same with nothing kept from the last one, p50", "ms", 1.0),
+        Figure("metadata_ms", "cached Metadata for 10,000 partitions, p50", "ms", 1.0),
         Figure(
-            "anew_others_ms", "longest answer to another connection meanwhile", "ms", at_most=10
+            "others_ms", "another client's latency during cached Metadata, max", "ms", at_most=10
+        ),
+        Figure("anew_ms", "uncached Metadata for 10,000 partitions, p50", "ms", 1.0),
+        Figure(
+            "anew_others_ms",
+            "another client's latency during uncached Metadata, max",
+            "ms",
+            at_most=10,
         ),
     )
 

@@ -20,12 +20,12 @@ from minikafka.experiments.table import text_table
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
 _GOALS_MS = {
-    "one broker: fixture asked for → first answer": None,
-    "… from before the test file imports the SDK": None,
-    "… asked for in a file that imports no client": None,
-    "three brokers: fixture asked for → all have answered": 500,
-    "emptying after a test (median)": 10,
-    "twenty tests, with the broker's start": 2000,
+    "one broker: from fixture setup to the first response": None,
+    "one broker: including the test file's import of the SDK": None,
+    "one broker: in a test file that imports no client": None,
+    "three brokers: from fixture setup until all have responded": 500,
+    "reset after a test (median)": 10,
+    "twenty tests, including broker startup": 2000,
 }
 _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
 
@@ -84,8 +84,13 @@ def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None)
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="of the kit; Apache Kafka runs once")
-    parser.add_argument("--alone", action="store_true", help="without Apache Kafka")
+    parser.add_argument(
+        "--rounds",
+        type=int,
+        default=5,
+        help="number of rounds for the test kit; Apache Kafka runs once",
+    )
+    parser.add_argument("--alone", action="store_true", help="do not measure Apache Kafka")
     options = parser.parse_args()
     rounds = [[*_measure(_KIT), _floor_s()] for _ in range(max(1, options.rounds))]
     theirs = _measure(_APACHE) if not options.alone and apache.installed() else None
@@ -94,10 +99,15 @@ def main() -> None:
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
         rows.append(_row(name, ours_ms, other, goal_ms))
-    rows.append(_row("floor of a start", 1000 * median(each[-1] for each in rounds)))
+    rows.append(
+        _row(
+            "floor: importing only the broker's dependencies",
+            1000 * median(each[-1] for each in rounds),
+        )
+    )
     added_ms, disabled_ms = unused_plugin.measure(_ROOT)
-    rows.append(_row("added to a run that uses no fixture", added_ms))
-    rows.append(_row("… with `-p no:minikafka`", disabled_ms))
+    rows.append(_row("CPU added to a run that uses no fixture", added_ms))
+    rows.append(_row("CPU added to a run with `-p no:minikafka`", disabled_ms))
     print(table_markdown(text_table(rows)))
 
 

@@ -13,7 +13,7 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
 
 
 @pytest.mark.parametrize(
-    ("own", "other", "floor", "ratio", "promise"),
+    ("own", "other", "floor", "ratio", "goal"),
     [
         # The machine slows down during the second round, so a ratio of medians would be wrong.
         ([4, 8, 8], [10, 10, 20], [], "0.4", "ok"),
@@ -23,13 +23,13 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
         ([1, 1, 1], [0, 0, 0], [], "–", "?"),
     ],
 )
-def test_ratios_are_of_each_round(own, other, floor, ratio, promise):
+def test_ratios_are_of_each_round(own, other, floor, ratio, goal):
     columns = {"own": own, "other": other, FLOOR: floor}
     results = {"load": {name: [{"cpu": cpu} for cpu in of] for name, of in columns.items()}}
     lines = table_markdown(report.table([SCENARIO], results, ["own", "other"])).splitlines()
     heading, _, row = ([cell.strip() for cell in line.split("|")] for line in lines)
     shown = dict(zip(heading, row, strict=True))
-    assert (shown["ratio"], shown["promise"]) == (ratio, f"≤ 0.5 × {promise}")
+    assert (shown["ratio"], shown["goal"]) == (ratio, f"≤ 0.5 × {goal}")
 
 
 def test_the_subject_runs_between_floor_and_reference():
@@ -44,9 +44,9 @@ def test_the_subject_runs_between_baseline_and_reference():
 def test_a_baseline_has_its_own_ratio_and_no_part_in_promises():
     results = {"load": {"own": [{"cpu": 4}], "other": [{"cpu": 10}], BASELINE: [{"cpu": 5}]}}
     (row,) = report.rows([SCENARIO], results, ["own", "other", BASELINE])
-    assert (row["ratio"], row["to baseline"], row["promise"]) == ("0.4", "0.8", "≤ 0.5 × ok")
+    assert (row["ratio"], row["to baseline"], row["goal"]) == ("0.4", "0.8", "≤ 0.5 × ok")
     (row,) = report.rows([SCENARIO], results, ["own", BASELINE])
-    assert (row["ratio"], row["promise"]) == ("0.8", "")
+    assert (row["ratio"], row["goal"]) == ("0.8", "")
 
 
 def test_a_draw_is_not_below_the_reference():

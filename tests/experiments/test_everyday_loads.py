@@ -52,7 +52,7 @@ def test_without_go_its_loads_are_named_and_the_others_remain(monkeypatch, tmp_p
     go = FranzGo(1, 0, records=1)
     loads, left_out = runnable([Load("a", go), Load("b", Librdkafka(1)), Load("c", go)])
     assert names(loads) == ["b"]
-    assert left_out == ["Left out: a, c, because franz-go needs Go, which is not installed."]
+    assert left_out == ["Skipping a, c because franz-go needs Go, which is not installed."]
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_records_that_do_not_add_up_end_the_run(stored, unread, surplus):
 def test_a_client_that_fails_is_quoted():
     with (
         running(["sh", "-c", "echo no broker >&2; exit 3"]) as program,
-        pytest.raises(LoadFailed, match="exit code 3: no broker"),
+        pytest.raises(LoadFailed, match="exited with status 3: no broker"),
     ):
         program.line_with("begin")
 
@@ -82,7 +82,7 @@ def test_a_jvm_that_still_compiles_is_pointed_out():
     shares = {"cold": 0.3, "warm": 0.02}
     results = {name: {"jvm": [{"compiling_share": share}]} for name, share in shares.items()}
     (notice,) = cold_notices(loads, results)
-    assert "compiling in cold (30%)." in notice
+    assert "compilation in cold (30%)." in notice
     assert cold_notices(loads[1:], results) == []
 
 

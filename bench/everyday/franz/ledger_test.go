@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestALostRecordIsNotMadeUpForByARepeatedOne(t *testing.T) {
+func TestDuplicateRecordDoesNotHideLostRecord(t *testing.T) {
 	book := newLedger(true)
 	var records []*kgo.Record
 	for range 3 {
@@ -15,6 +15,6 @@ func TestALostRecordIsNotMadeUpForByARepeatedOne(t *testing.T) {
 	}
 	book.read([]*kgo.Record{records[0], records[1], records[1], {}})
 	if got := book.outcome(true); got.Unread != 1 || got.Surplus != 2 {
-		t.Errorf("one is unread, one repeated and one foreign, but the outcome is %+v", got)
+		t.Errorf("expected one unread, one duplicate and one unknown record, got %+v", got)
 	}
 }

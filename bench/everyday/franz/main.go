@@ -75,9 +75,9 @@ func main() {
 
 	book := newLedger(work.Consumers > 0)
 	readers := startConsumers(work, book)
-	waitFor("the groups to share their partitions", readers.settled)
+	waitFor("the groups to assign their partitions", readers.settled)
 	writers := startProducers(work, book)
-	waitFor("an acknowledgement to every producer", writers.connected)
+	waitFor("every producer's first acknowledgement", writers.connected)
 	if work.RecordsPerSecond > 0 {
 		// Skip the backlog that built up while the producers were connecting.
 		time.Sleep(100 * time.Millisecond)
@@ -113,7 +113,7 @@ func eventually(condition func() bool) bool {
 
 func waitFor(what string, condition func() bool) {
 	if !eventually(condition) {
-		log.Fatalf("waited %v for %s", timeout, what)
+		log.Fatalf("timed out after %v waiting for %s", timeout, what)
 	}
 }
 

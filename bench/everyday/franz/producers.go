@@ -66,7 +66,7 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	var first sync.Once
 	acknowledged := func(_ *kgo.Record, err error) {
 		if err != nil {
-			log.Fatalf("a record was refused: %v", err)
+			log.Fatalf("a record could not be delivered: %v", err)
 		}
 		p.book.acknowledged.Add(1)
 		first.Do(func() { p.answered.Add(1) })
@@ -89,7 +89,7 @@ func (p *producers) send(client *kgo.Client, random *rand.Rand) {
 	flushing, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if client.Flush(flushing) != nil {
-		log.Fatalf("waited %v for the last acknowledgements", timeout)
+		log.Fatalf("timed out after %v waiting for the last acknowledgements", timeout)
 	}
 }
 
