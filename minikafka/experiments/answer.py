@@ -88,14 +88,15 @@ Chart = Bars | Lines | Messages
 class Answer:
     """The answer to an experiment's question.
 
-    The texts may contain `code` in backticks. Their line breaks and indentation are ignored.
+    The texts may contain `code` in backticks. A blank line in `finding` or `advice` starts a new
+    paragraph. Other line breaks and indentation are ignored.
     """
 
     summary: str
     finding: str
-    """The first paragraph, which describes the results."""
+    """The description of the results."""
     advice: str
-    """The second paragraph, which draws conclusions and gives recommendations."""
+    """The conclusions and recommendations, which follow `finding` on the page."""
     charts: Sequence[Chart]
     claims: Sequence[Claim]
     example: str = ""

@@ -9,4 +9,6 @@ class ExperimentError(Exception):
 
 def missing_extra(package: str) -> ExperimentError:
     """Return an error that explains how to install a missing package of the `bench` extra."""
-    return ExperimentError(f"{package} is not installed; it comes with {install_hint('bench')}")
+    return ExperimentError(
+        f"{package} is not installed; this command needs {install_hint('bench')}"
+    )

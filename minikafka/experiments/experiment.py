@@ -33,12 +33,12 @@ class Venue(Enum):
     Only `ANY_CLUSTER` measurements use the cluster given with `--bootstrap-server`.
     """
 
-    ANY_CLUSTER = "Measured in real time, with broker processes and the SDK on one machine."
-    THIS_MACHINE = "Measured in real time, between processes on one machine."
-    TEST_KIT = "Measured in real time, with a cluster and faults of `minikafka.testing`."
+    ANY_CLUSTER = "This was measured in real time, with the brokers and the SDK on one machine."
+    THIS_MACHINE = "This was measured in real time, between processes on one machine."
+    TEST_KIT = "This was measured in real time, with faults injected by `minikafka.testing`."
     SIMULATION = (
-        "Simulated: the real brokers and SDK in virtual time. Times follow from the protocol and "
-        "its timeouts, not from the speed of the machine."
+        "This was measured in the simulation, which runs the real brokers and SDK in virtual time. "
+        "The times depend on the protocol and its timeouts, not on the speed of the machine."
     )
 
 
@@ -92,6 +92,11 @@ class Experiment:
     explain: Callable[..., Answer]
     quick_s: int
     full_s: int
+    labels: Mapping[str, str] = field(default_factory=dict)
+    """The texts that reports show in place of stored cell values, as in `Table.relabeled`.
+
+    The stored values cannot be reworded, because results saved by older versions contain them.
+    """
 
     @property
     def runs_on_any_cluster(self) -> bool:

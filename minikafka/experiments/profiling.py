@@ -69,7 +69,7 @@ async def profile(load: Load, duration_s: int) -> str:
     if py_spy is None:
         raise missing_extra("py-spy")
     if sys.platform != "linux":
-        raise ExperimentError("profiling needs Linux")
+        raise ExperimentError("profiling is supported only on Linux")
     with NamedTemporaryFile("r", encoding="utf-8") as samples:
         # py-spy starts the brokers, because attaching to a running process usually requires root.
         # It must not pause them for each sample, or their idle threads would wake up and be
@@ -88,5 +88,5 @@ async def profile(load: Load, duration_s: int) -> str:
                 await load.step(target, topic)
         stacks = broker_stacks(samples.read())
     if not stacks:
-        raise ExperimentError("py-spy has recorded nothing")
+        raise ExperimentError("py-spy recorded no samples from the brokers")
     return flame_graph_svg(f"minikafka: {load.description}, {duration_s} s", stacks)

@@ -78,7 +78,7 @@ def _load(experiment: Experiment, path: Path) -> Result:
         result.answer()
     except (ValueError, LookupError, TypeError) as error:
         raise ExperimentError(
-            f"{path} is damaged or from another version ({error!r}): "
+            f"{path} is damaged or was written by an incompatible version ({error!r}); "
             f"run `minikafka bench run {experiment.name}` again"
         ) from error
     return result

@@ -29,12 +29,15 @@ def duration_text(seconds: float) -> str:
 def describe_plan(experiments: Sequence[Experiment], options: Options) -> str:
     """Return a message that lists the experiments to run and estimates their duration."""
     total = duration_text(sum(each.duration_s(options.full) for each in experiments))
-    form = "full" if options.full else "quick"
-    plan = f"Experiments, {form} form, about {total}: {', '.join(e.name for e in experiments)}."
+    mode = "full" if options.full else "quick"
+    names = ", ".join(each.name for each in experiments)
+    plan = f"Running experiments in {mode} mode, which takes about {total}: {names}."
     if options.bootstrap:
         plan += (
-            f"\nThey load {options.bootstrap} through topics and groups of their own"
-            " (minikafka-bench-*), and delete those. Parts that inject faults run locally."
+            f"\nThe experiments put load on {options.bootstrap}. They create topics and groups "
+            "named "
+            "minikafka-bench-* and delete them afterwards. Measurements that inject faults run "
+            "on local brokers instead."
         )
     return plan
 
@@ -53,7 +56,7 @@ def run_all(
 
     directory.mkdir(parents=True, exist_ok=True)
     if not os.access(directory, os.W_OK):
-        raise ExperimentError(f"results cannot be written to {directory}")
+        raise ExperimentError(f"cannot write results to {directory}: the directory is not writable")
     results = []
     for number, experiment in enumerate(experiments, 1):
         show(f"[{number}/{len(experiments)}] {experiment.name} ")
@@ -69,7 +72,7 @@ def run_all(
         results.append(result)
         show(f" {result.run.duration_s:.0f} s\n")
         for claim in result.answer().refuted:
-            show(f"    not borne out: {claim}\n")
+            show(f"    contradicted by the results: {claim}\n")
     return results
 
 

@@ -66,6 +66,21 @@ class Table:
         found = self.where(**dict(zip(self.columns, settings, strict=False))).rows
         return Figures(found[0] if found else dict.fromkeys(self.columns, math.nan))
 
+    def relabeled(self, labels: Mapping[str, str]) -> "Table":
+        """Return a copy of the table with different texts in its cells.
+
+        If a cell starts with a key of `labels`, that prefix is replaced by the key's value.
+        """
+
+        def relabel(cell: Cell) -> Cell:
+            for stored, shown in labels.items():
+                if isinstance(cell, str) and cell.startswith(stored):
+                    return shown + cell.removeprefix(stored)
+            return cell
+
+        rows = [{key: relabel(cell) for key, cell in row.items()} for row in self.rows]
+        return Table(self.columns, rows)
+
     def distinct(self, column: str) -> list[Cell]:
         """Return the distinct values of a column, in order of first appearance."""
         return list(dict.fromkeys(row[column] for row in self.rows))

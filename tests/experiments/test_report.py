@@ -11,13 +11,13 @@ from xml.etree import ElementTree
 import pytest
 
 from minikafka.cli.main import main
-from minikafka.experiments.answer import Claim
+from minikafka.experiments.answer import Claim, Messages
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
 from minikafka.experiments.report.markdown import index_markdown, page_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.results import Result, load_results
-from minikafka.experiments.table import Figure, median_rows
+from minikafka.experiments.table import Figure, Table, median_rows
 
 DOCS = Path(__file__).parents[2] / "docs" / "answers"
 STORED = {each.experiment.name: each for each in load_results(EXPERIMENTS, DOCS / "runs")}
@@ -48,9 +48,16 @@ def test_the_index_lists_all_answers() -> None:
 
 def test_figures_that_contradict_the_answer_are_pointed_out_before_it() -> None:
     text = text_of(with_cells(STORED["acks"], "loss", lost=7))
-    notice = text.index("This run does not bear out")
-    assert text.index("Not fully borne out") < notice < text.index("loses 7 records at acks=0")
-    assert "DOES NOT HOLD: acks=all with a minimum of 2 loses no records: 14, expected 0." in text
+    notice = text.index("contradict the following claim")
+    assert (
+        text.index("contradict part of this answer")
+        < notice
+        < text.index("loses 7 records with acks=0")
+    )
+    assert (
+        "CONTRADICTED: acks=all with a minimum ISR of 2 loses no records (records lost): 14, "
+        "expected 0." in text
+    )
 
 
 @pytest.mark.parametrize(
@@ -67,9 +74,23 @@ def test_what_could_not_be_measured_is_neither_confirmed_nor_drawn(tmp_path: Pat
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()
     (result,) = load_results(EXPERIMENTS, tmp_path)
-    assert "Only partly measured" in page_of(result).summary
-    assert "Not measured: They cost CPU (factor): n/a" in text_of(result)
-    assert "![CPU of all brokers]" not in page_markdown(page_of(result), lambda _: "picture")
+    assert "could measure only part" in page_of(result).summary
+    assert "Not measured: Three replicas use more CPU (ratio to one replica): n/a" in text_of(
+        result
+    )
+    chart = "![Total CPU time of all brokers]"
+    assert chart in page_markdown(page_of(STORED["replication"]), lambda _: "picture")
+    assert chart not in page_markdown(page_of(result), lambda _: "picture")
+
+
+def test_stored_values_are_displayed_with_their_labels() -> None:
+    result = STORED["who-assigns"]
+    assert "you get [0, 1]" in result.tables()[1].distinct("message")
+    blocks = page_of(result).blocks
+    tables = [each for each in blocks if isinstance(each, Table)]
+    diagrams = [each.table for each in blocks if isinstance(each, Messages)]
+    assert diagrams == tables
+    assert "assigned partitions [0, 1]" in tables[1].distinct("message")
 
 
 def test_the_html_page_is_self_contained(tmp_path: Path) -> None:

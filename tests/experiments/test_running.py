@@ -32,7 +32,7 @@ Captured = pytest.CaptureFixture[str]
 
 def test_transcripts_bear_out_their_answers(tmp_path: Path, capsys: Captured) -> None:
     assert main(["bench", "run", "quorum", "who-assigns", "--strict", f"--results={tmp_path}"]) == 0
-    assert capsys.readouterr().err.startswith("Experiments, quick form, about")
+    assert capsys.readouterr().err.startswith("Running experiments in quick mode")
     assert len(load_results(EXPERIMENTS, tmp_path)) == 2
 
 
@@ -44,7 +44,7 @@ def test_a_cluster_given_by_address_is_left_as_it_was(
         words = ["bench", "run", "null-keys", "-b", kafka.bootstrap, f"--results={tmp_path}"]
         with kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
             assert main(words) == 1
-        assert "nothing was run" in capsys.readouterr().err
+        assert "no experiment was run" in capsys.readouterr().err
         with kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
             assert main([*words, "--strict"]) == 1
         assert "null-keys  FAILED" in capsys.readouterr().err

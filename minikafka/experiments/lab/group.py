@@ -15,7 +15,10 @@ PROTOCOLS: Final[Mapping[str, Mapping[str, Any]]] = {
     "cooperative-sticky": {"assignors": ["cooperative-sticky"]},
     "KIP-848": {"group_protocol": "consumer"},
 }
-DISRUPTION: Final = {"moved": "partitions moved", "idle_s": "time unserved (partition-seconds)"}
+DISRUPTION: Final = {
+    "moved": "partitions moved",
+    "idle_s": "time without a consumer (partition-seconds)",
+}
 
 _STABLE_AFTER_S: Final = 7.0
 """The group is stable after this time without changes. It exceeds both heartbeat intervals."""

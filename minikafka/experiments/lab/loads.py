@@ -72,7 +72,9 @@ async def consume_bulk(
             record_count -= len(batch)
             if record_count <= 0:
                 return watch.read().per_volume(size_bytes)
-    raise ExperimentError(f"{record_count:.0f} records of {topic} did not arrive")
+    raise ExperimentError(
+        f"timed out waiting for {record_count:.0f} more records from topic {topic}"
+    )
 
 
 async def produce_singly(
@@ -158,7 +160,7 @@ async def _until_readable(
         if sum(end.offset for end in ends.values()) >= record_count:
             return
         await asyncio.sleep(2 * _TICK_S)
-    raise ExperimentError(f"not all records written to {topic} became readable")
+    raise ExperimentError(f"timed out waiting for the records in topic {topic} to become readable")
 
 
 def _percentiles(waits_s: Sequence[float]) -> dict[str, float]:

@@ -42,7 +42,7 @@ async def local_brokers(
             return next(iter(child_pids(process.pid) if wrapper else ()), process.pid)
 
         try:
-            assert process.stdout is not None, "it is a pipe"
+            assert process.stdout is not None, "the process was started with stdout=PIPE"
             yield await _read_addresses(process.stdout), child_pids(supervisor_pid())
         finally:
             if process.returncode is None:
@@ -55,7 +55,7 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
         async for line in output:
             if banner := re.search(rb"listens? on (\S+);", line):
                 return banner[1].decode()
-    raise ExperimentError("the brokers did not start")
+    raise ExperimentError("`minikafka up` exited before the local brokers were listening")
 
 
 def _stop_at_once(supervisor_pid: int) -> None:

@@ -117,7 +117,8 @@ async def require_topic_deletion(admin: Admin) -> None:
         await _delete(admin.delete_topic(_unique_name()))
     except BrokerError as error:
         raise ExperimentError(
-            f"nothing was run, because topics cannot be deleted: {error}"
+            "no experiment was run, because temporary topics could not be deleted from this "
+            f"cluster: {error}"
         ) from error
 
 

@@ -139,7 +139,9 @@ def simulate(
         try:
             result: T = loop.run_until_complete(play(World(loop, topology, settings or {})))
         except SimulationError as error:
-            raise ExperimentError(f"the simulation did not end: {loop.errors or error}") from error
+            raise ExperimentError(
+                f"the simulation did not finish: {loop.errors or error}"
+            ) from error
         if loop.errors:
             raise ExperimentError(f"a simulated process failed: {loop.errors[0]}")
         return result

@@ -49,8 +49,8 @@ def flame_graph_svg(title: str, stacks: Stacks) -> str:
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {_WIDTH} {height}" '
         'font-family="monospace" font-size="12"><rect width="100%" height="100%" fill="white"/>',
         f'<text x="4" y="22" font-size="17">{escape(title)}</text>',
-        f'<text x="4" y="42">Width is the share of {total:,} samples of running or runnable '
-        "threads. Point at a function for its file and share.</text>",
+        f'<text x="4" y="42">The width of a box is its share of {total:,} samples of running or '
+        "runnable threads. Hover over a box to see its file and percentage.</text>",
     ]
     for frame, depth, start, count in _boxes(stacks):
         x, y, width = _WIDTH * start / total, _TOP + depth * _ROW_HEIGHT, _WIDTH * count / total

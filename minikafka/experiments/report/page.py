@@ -6,7 +6,7 @@ A page shows the answer first, followed by the measurements that support it.
 import math
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Chart, Messages
@@ -16,7 +16,7 @@ from minikafka.experiments.table import Figure, Table
 
 TITLE: Final = "Questions about Kafka, answered by measurement"
 _BUSY_CORES: Final = 0.3
-_VERDICTS: Final = {True: "Holds", False: "DOES NOT HOLD", None: "Not measured"}
+_VERDICTS: Final = {True: "Confirmed", False: "CONTRADICTED", None: "Not measured"}
 
 
 @dataclass(frozen=True)
@@ -69,9 +69,9 @@ def page_of(result: Result) -> Page:
     answer = result.answer()
     summary = _one_line(answer.summary)
     if answer.refuted:
-        summary += " (Not fully borne out by this run.)"
+        summary += " (The results of this run contradict part of this answer.)"
     elif any(claim.holds is None for claim in answer.claims):
-        summary += " (Only partly measured by this run.)"
+        summary += " (This run could measure only part of this answer.)"
     blocks = [*_answer(result, answer), *_evidence(result, answer)]
     return Page(result.experiment.name, result.experiment.question, summary, blocks)
 
@@ -90,22 +90,22 @@ def load_notices(other_load_cores: float | None) -> list[Notice]:
 
 def _answer(result: Result, answer: Answer) -> Iterator[Block]:
     for claim in answer.refuted:
-        yield Notice(f"This run does not bear out this part of the answer: {claim}")
+        yield Notice(f"The results of this run contradict the following claim. {claim}")
     if any(each.venue is not Venue.SIMULATION for each in result.experiment.measurements):
         yield from load_notices(result.run.other_load_cores)
     if any(claim.holds is None for claim in answer.claims):
         yield Notice(
-            "Figures shown as n/a could not be measured: the brokers' CPU and memory need local "
-            "processes on Linux, and replication needs three brokers."
+            "Figures shown as n/a could not be measured. Measuring broker CPU and memory requires "
+            "local brokers on Linux, and measuring replication requires three brokers."
         )
     charts = [
-        chart
+        replace(chart, table=chart.table.relabeled(result.experiment.labels))
         for chart in answer.charts
         if isinstance(chart, Messages) or not math.isnan(chart.table.largest(chart.value))
     ]
     yield from charts[:1]
-    yield _one_line(answer.finding)
-    yield _one_line(answer.advice)
+    for text in (answer.finding, answer.advice):
+        yield from map(_one_line, text.split("\n\n"))
     yield from charts[1:]
     if answer.example:
         yield Code(answer.example.strip(), "python")
@@ -113,31 +113,32 @@ def _answer(result: Result, answer: Answer) -> Iterator[Block]:
 
 def _evidence(result: Result, answer: Answer) -> Iterator[Block]:
     experiment, run = result.experiment, result.run
-    yield Heading("What we expected")
+    yield Heading("Hypothesis")
     yield _one_line(experiment.expectation)
     yield Heading("Measurements")
     for measurement, table in zip(experiment.measurements, result.tables(), strict=True):
         yield _method(measurement, run)
-        yield table
-    yield Heading("Checks against these figures")
+        yield table.relabeled(experiment.labels)
+    yield Heading("Claims checked against the measurements")
     yield Items([f"{_VERDICTS[claim.holds]}: {claim}" for claim in answer.claims])
-    yield Heading("Repeat it")
+    yield Heading("Reproducing the results")
     words = ["minikafka", "bench", "run", experiment.name]
     words += ["--full"] if run.full else []
     words += ["--bootstrap-server", run.bootstrap] if run.bootstrap else []
     yield Code(shlex.join(words), "sh")
     load = "unknown" if run.other_load_cores is None else f"{run.other_load_cores:.1f} cores"
     yield (
-        f"Run of {run.date}, {Figure(run.duration_s)} s, minikafka {run.version}. {run.machine}. "
-        f"Other load on the machine: {load}."
+        f"This run was recorded on {run.date} with minikafka {run.version} and took "
+        f"{Figure(run.duration_s)} s. Machine: {run.machine}. CPU used by other programs: {load}."
     )
 
 
 def _method(measurement: Measurement, run: Run) -> str:
     venue = measurement.venue.value
     if run.bootstrap and measurement.venue is Venue.ANY_CLUSTER:
-        venue = f"Measured in real time against the cluster at `{run.bootstrap}`."
-    rounds = f"Medians of {measurement.round_count(run.full)} rounds." if measurement.noisy else ""
+        venue = f"This was measured in real time on the cluster at `{run.bootstrap}`."
+    count = measurement.round_count(run.full)
+    rounds = f"Each figure is the median of {count} rounds." if measurement.noisy else ""
     return _one_line(f"{measurement.measure.__doc__ or ''} {venue} {rounds}")
 
 

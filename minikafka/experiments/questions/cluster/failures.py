@@ -38,15 +38,18 @@ _FAULTS: Final[Mapping[str, Callable[[World], None]]] = {
         "fault": "fault",
         "writes_s": "longest gap in writes (s)",
         "changes_s": "longest gap in metadata changes (s)",
-        "leader": "leader afterwards",
+        "leader": "leader afterwards (broker id)",
         "lost": "acknowledged records lost",
     },
 )
 def outages(options: Options) -> Iterator[Row]:
-    """Three controllers and three brokers with default timeouts; a partition has the replicas 1,
-    2, 3. One client writes every 0.1 s with acks=all, another changes a topic setting every 0.2 s;
-    their request timeout is 2 s. Each fault is watched for 20 s. A gap of one such interval
-    means that the client noticed nothing."""
+    """The cluster has three controllers and three brokers with default timeouts.
+
+    One partition has replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with
+    acks=all, and another client changes a topic setting every 0.2 s. Both have a request timeout of
+    2 s. Each fault is observed for 20 s. A gap equal to a client's interval means that the fault
+    did not affect that client.
+    """
     for fault in _FAULTS:
         yield {"fault": fault, **simulate(_suffer, fault, topology="3+3")}
 
@@ -70,14 +73,17 @@ async def _suffer(world: World, fault: str) -> Row:
     {
         "client": "client",
         "writes_s": "longest gap in writes (s)",
-        "during": "acknowledged during the split",
+        "during": "records acknowledged during the split",
         "lost": "acknowledged records lost",
         "two_leaders_s": "time with two leaders (s)",
     },
 )
 def split(options: Options) -> Iterator[Row]:
-    """The network splits for 20 s. The leader and two clients are on one side, all other nodes and
-    a third client on the other. The log is read after the network has healed."""
+    """The network is split into two parts for 20 s.
+
+    The leader and two clients are on one side. All other nodes and a third client are on the other
+    side. The log is read after the network has recovered.
+    """
     yield from simulate(_split, topology="3+3")
 
 
@@ -118,53 +124,85 @@ def explain(outages: Table, split: Table) -> Answer:
     careless, careful = split.row("old side, acks=1"), split.row("old side, acks=all")
     lost = outages.largest("lost") + careful.lost + split.row("new side, acks=all").lost
     return Answer(
-        summary="""A lost leader stops its partitions until the controller notices; a lost
-            controller stops only metadata changes. Two brokers can both believe they lead, but
-            only one can commit.""",
-        finding=f"""Writes pause for {stopped.writes_s} s when the leader shuts down,
-            {killed.writes_s} s when it is killed, and {silent.writes_s} s when it goes silent and
-            its session of 9 s must expire. (minikafka notices a killed process by its refused
-            connections; Apache Kafka waits for the session then, too.) Broker {silent.leader} takes
-            over: the first in the replica list that is alive and in sync. Without the active
-            controller writes go on, and metadata changes pause for {controller_killed.changes_s} s
-            after a kill or {controller_silent.changes_s} s after a power loss, until a majority
-            has elected one whose log is as recent as theirs. Without a majority they stop.""",
-        advice=f"""In the split, two brokers acted as leader for {careless.two_leaders_s} s. The old
-            one acknowledged {careful.during} records with acks=all: its followers were gone, and it
-            cannot shrink the ISR without the controller. It acknowledged {careless.during} with
-            acks=1. When the network healed, it learned of the newer leader epoch and truncated its
-            log (KIP-101), which lost those and the last ones before the split, {careless.lost}
-            in all. Use acks=all, and keep `delivery.timeout.ms` well above the session plus
-            `request.timeout.ms`.""",
+        summary="""When a leader fails, writes to its partitions pause until the controller detects
+            the failure. When the controller fails, only metadata changes pause. After a network
+            split, two brokers can both act as leader, but only one of them can commit records.""",
+        finding=f"""Writes pause for {stopped.writes_s} s when the leader shuts down gracefully, and
+            for {killed.writes_s} s when it is killed. They pause for {silent.writes_s} s when the
+            leader loses power, because the controller must wait for the broker session of 9 s to
+            expire. minikafka detects a killed process early because its port refuses connections,
+            whereas Apache Kafka waits for the session timeout in that case too. The new leader is
+            broker {silent.leader}, the first replica in the partition's list that is alive and in
+            sync.
+
+            Writes continue when the active controller fails. Metadata changes pause for
+            {controller_killed.changes_s} s after a kill and for {controller_silent.changes_s} s
+            after a power loss. They resume when a majority of the controllers has elected a new
+            leader, whose log must be at least as recent as the logs of its voters. If a majority of
+            the controllers is down, metadata changes stop.""",
+        advice=f"""During the network split, two brokers acted as leader for
+            {careless.two_leaders_s} s. The old leader acknowledged {careful.during} records with
+            acks=all, because it could not reach its followers and cannot shrink the ISR without the
+            controller. It did acknowledge {careless.during} records with acks=1. When the network
+            recovered, the old leader learned of the newer leader epoch and truncated its log
+            (KIP-101). That removed these records and the last few from before the split,
+            {careless.lost} in total.
+
+            Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
+            timeout and `request.timeout.ms`.""",
         charts=[
-            Bars("How long writes stand still", outages, "fault", "writes_s"),
-            Bars("How long metadata stands still, of 20 s", outages, "fault", "changes_s"),
-            Bars("What a split of 20 s loses", split, "client", "lost"),
+            Bars("Longest pause in writes after a fault", outages, "fault", "writes_s"),
+            Bars(
+                "Longest pause in metadata changes during a 20 s fault",
+                outages,
+                "fault",
+                "changes_s",
+            ),
+            Bars("Records lost in a network split of 20 s", split, "client", "lost"),
         ],
         claims=[
-            Claim("A silent leader costs about its session (s)", silent.writes_s, 7, 15),
-            Claim("The next replica in the list leads (broker)", silent.leader, 2, 2),
             Claim(
-                "Writes go on without controllers (gap in s)",
+                "When the leader loses power, writes pause for about one broker session (s)",
+                silent.writes_s,
+                7,
+                15,
+            ),
+            Claim(
+                "The next replica in the list becomes the leader (broker id)", silent.leader, 2, 2
+            ),
+            Claim(
+                "Writes continue when controllers fail (longest pause in s)",
                 max(each.writes_s for each in controllers),
                 at_most=0.3,
             ),
-            Claim("Metadata needs a majority (gap in s)", no_quorum.changes_s, at_least=19),
-            Claim("Two brokers act as leader (s)", careless.two_leaders_s, at_least=1),
-            Claim("The old one commits no records", careful.during, at_most=0),
-            Claim("acks=1 loses records", careless.lost, at_least=1),
-            Claim("acks=all loses none", lost, at_most=0),
+            Claim(
+                "Metadata changes stop without a majority of the controllers (pause in s)",
+                no_quorum.changes_s,
+                at_least=19,
+            ),
+            Claim(
+                "Two brokers act as leader during the split (s)", careless.two_leaders_s, at_least=1
+            ),
+            Claim(
+                "The old leader acknowledges no acks=all writes during the split (records)",
+                careful.during,
+                at_most=0,
+            ),
+            Claim("acks=1 loses records in the split (records)", careless.lost, at_least=1),
+            Claim("acks=all loses no records in any of these faults (records)", lost, at_most=0),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="failures",
-    question="What happens when a leader or the controller dies, or the network splits?",
-    expectation="""Detecting a failure should take far longer than the election. An isolated leader
-        cannot know that it was replaced, so it should keep taking writes.""",
+    question="What happens when a leader or the controller fails, or the network splits?",
+    expectation="""Detecting a failure should take much longer than electing a new leader. An
+        isolated leader cannot know that it has been replaced, so it should keep accepting
+        writes.""",
     measurements=(outages, split),
     explain=explain,
     quick_s=8,
     full_s=8,
+    labels={"old side": "with the old leader", "new side": "with the new leader"},
 )

@@ -22,14 +22,16 @@ _END_S: Final = 90
         "automatic": "auto.leader.rebalance.enable",
         "s": "time (s)",
         "restarted": "partitions led by the restarted broker",
-        "busiest": "led by the busiest broker",
+        "busiest": "partitions led by the busiest broker",
         "in_sync": "partitions with all replicas in sync",
     },
 )
 def leaders(options: Options) -> Iterator[Row]:
-    """Three brokers in three racks share 30 partitions. Broker 1 shuts down after 10 s
-    and starts 5 s later. `leader.imbalance.check.interval.seconds` is 60 instead of 300. There is a
-    row for every change."""
+    """Three brokers in three racks share 30 partitions.
+
+    Broker 1 shuts down after 10 s and restarts 5 s later. `leader.imbalance.check.interval.seconds`
+    is 60 instead of the default of 300. The table has one row for each change of state.
+    """
     for automatic in ("true", "false"):
         settings = {
             "auto.leader.rebalance.enable": automatic,
@@ -72,34 +74,58 @@ def explain(leaders: Table) -> Answer:
 
     in_sync_s, leads_s = first_s(in_sync=30), first_s(restarted=10)
     return Answer(
-        summary="""A restarted broker comes back as a follower of everything. Automatic rebalancing
-            returns its partitions at the next check, by default within five minutes.""",
-        finding=f"""The broker hands over its {leaders.row("true", 0).restarted} partitions when it
-            shuts down. It is back in sync at {in_sync_s} s, but leads nothing, while the busiest
-            broker leads {manual.busiest} of 30. With automatic rebalancing the controller gives
-            them back at {leads_s} s. Without it, the broker has {manual.restarted} at the end.""",
-        advice="""Leaders serve the clients, so the other brokers carry the extra load meanwhile.
-            Leave `auto.leader.rebalance.enable` on, or end each restart with a preferred election
-            (`Admin.elect_leaders`, KIP-183). Either makes the first replica in each partition's
-            list its leader again. No data moves and load is not considered: if the lists themselves
-            are uneven, as after adding a broker, you need a reassignment.""",
+        summary="""A restarted broker rejoins as a follower of all its partitions. Automatic leader
+            rebalancing makes it their leader again at the next check, by default within five
+            minutes.""",
+        finding=f"""When the broker shuts down, it hands the leadership of its
+            {leaders.row("true", 0).restarted} partitions to the other brokers. It is back in sync
+            at {in_sync_s} s but leads no partitions, while the busiest broker leads
+            {manual.busiest} of 30. With automatic rebalancing, the controller moves the leadership
+            back at {leads_s} s. Without automatic rebalancing, the restarted broker still leads
+            {manual.restarted} partitions at the end of the run.""",
+        advice="""Leaders handle the client requests, so the other brokers carry extra load until
+            the leadership moves back. Leave `auto.leader.rebalance.enable` on, or run a preferred
+            leader election after each restart (`Admin.elect_leaders`, KIP-183). Both make the first
+            replica in each partition's replica list its leader again. Neither moves data or takes
+            load into account. If the replica lists themselves are unbalanced, for example after you
+            add a broker, you need a partition reassignment.""",
         charts=[
             Lines(
-                "A broker restarts after 10 s", leaders, "s", "restarted", "automatic", steps=True
+                "Leadership of a broker that restarts after 10 s",
+                leaders,
+                "s",
+                "restarted",
+                "automatic",
+                steps=True,
             )
         ],
         claims=[
-            Claim("Without rebalancing it leads no partitions", manual.restarted, at_most=0),
-            Claim("With it, no broker leads more than its share", automatic.busiest, 10, 10),
-            Claim("That waits for the next check (s)", leads_s - in_sync_s, 1, _CHECK_S),
+            Claim(
+                "Without automatic rebalancing, the restarted broker leads nothing (partitions)",
+                manual.restarted,
+                at_most=0,
+            ),
+            Claim(
+                "With automatic rebalancing, the busiest broker leads a third of the partitions",
+                automatic.busiest,
+                10,
+                10,
+            ),
+            Claim(
+                "Leadership moves back only at the next imbalance check (delay in s)",
+                leads_s - in_sync_s,
+                1,
+                _CHECK_S,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="leader-balance",
-    question="Why are leaders unbalanced after a restart, and what fixes it?",
-    expectation="Nothing forces a healthy leader to step down, so the imbalance should persist.",
+    question="Why are partition leaders unbalanced after a restart, and how do I fix that?",
+    expectation="""Nothing forces a healthy leader to step down, so the imbalance should
+        persist.""",
     measurements=(leaders,),
     explain=explain,
     quick_s=2,

@@ -40,10 +40,13 @@ _PER_TOPIC: Final = 1_000
     },
 )
 async def cost(options: Options) -> AsyncIterator[Row]:
-    """One producer spreads 1 KiB records evenly over a topic with one replica. Latency is of
-    single records afterwards. The rebalance lasts from the start of a second consumer until it has
-    its partitions (range assignor, heartbeats every 20 ms). A cluster given by address gets 10,000
-    partitions in the full form only."""
+    """One producer spreads 1 KiB records evenly over a topic with one replica.
+
+    Latency is measured afterwards, with one record at a time. The rebalance time runs from the
+    start of a second consumer until that consumer has its partitions. The group uses the range
+    assignor and sends heartbeats every 20 ms. On an existing cluster, the row for 10,000 partitions
+    is measured only with `--full`.
+    """
     values = random_values(1_000, 1_024)
     for count in _COUNTS if options.full or not options.bootstrap else _COUNTS[:-1]:
         async with open_target(options) as target, target.topic(count) as topic:
@@ -90,9 +93,12 @@ async def _rebalance_s(target: Target, topic: str) -> float:
 
 @measurement(Venue.TEST_KIT, {"partitions": "partitions", "failover_s": "failover (s)"})
 async def failover(options: Options) -> AsyncIterator[Row]:
-    """Three brokers, three replicas. One that is not the active controller and leads a third of
-    the partitions is killed; failover lasts until each of those has taken a write again. The full
-    form goes up to 10,000 partitions, for which it creates 30,000 directories."""
+    """The cluster has three brokers, and each partition has three replicas.
+
+    The experiment kills a broker that leads a third of the partitions and is not the active
+    controller. The failover time runs until each of those partitions has accepted a write again.
+    With `--full`, the experiment goes up to 10,000 partitions, which creates 30,000 directories.
+    """
     for count in _COUNTS if options.full else _COUNTS[:-1]:
         async with (
             Cluster(3) as kafka,
@@ -124,10 +130,10 @@ async def _write_to_each(producer: Producer, partitions: range) -> None:
 
 @measurement(
     Venue.SIMULATION,
-    {"consumers": "consumers", "per_s": "records per second", "idle": "consumers without work"},
+    {"consumers": "consumers", "per_s": "records per second", "idle": "idle consumers"},
 )
 def consumers(options: Options) -> Iterator[Row]:
-    """A group works off 100 records in each of six partitions. A record takes 10 ms."""
+    """A consumer group processes 100 records in each of six partitions, at 10 ms per record."""
     for count in (1, 2, 3, 4, 5, 6, 8, 12):
         yield {"consumers": count, **simulate(_work_off, count)}
 
@@ -159,45 +165,75 @@ def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
     one, three, five, six, twelve = (consumers.row(count).per_s for count in (1, 3, 5, 6, 12))
     each_kb = ratio(1000 * (many.memory - few.memory), most - 10)
     return Answer(
-        summary="""One partition for each consumer that must work in parallel, with room to grow.
-            Extra consumers idle; extra partitions cost throughput, memory and recovery time.""",
-        finding=f"""On six partitions, one consumer handles {one} records a second, six handle {six}
-            and twelve {twelve}. Five ({five}) finish no sooner than three ({three}), because one of
-            them still has two partitions. From 10 to {most} partitions, a producer goes from
-            {few.mb_s} to {many.mb_s} MB/s as its batches shrink, a single write from {few.p50_ms}
-            to {many.p50_ms} ms, and a rebalance from {few.rebalance_ms} to {many.rebalance_ms} ms.
-            Each partition takes {each_kb} kB of the broker's memory. Failover takes {fast} s with
-            10 partitions and {slow} s with {most_failed}.""",
-        advice=f"""Divide the peak rate by what one consumer can handle, and round up to a number
-            with many divisors, such as 12, 24 or 60. More partitions raise the write rate only
-            while they bring in more brokers or disks. No single application needs millions: order
-            per customer takes a key, not a partition. They add up on platforms with thousands of
-            tenants, spread over many brokers. Extrapolated from this run, a million take
-            {each_kb} GB of memory before replication.""",
+        summary="""Create one partition for each consumer that must work in parallel, plus some for
+            growth. Extra consumers stay idle. Extra partitions reduce throughput, use memory and
+            slow down failover.""",
+        finding=f"""On a topic with six partitions, one consumer processes {one} records a second,
+            six consumers process {six}, and twelve process {twelve}. Five consumers ({five} records
+            a second) are no faster than three ({three}), because one of the five still has two
+            partitions.
+
+            Going from 10 to {most} partitions changes a producer's throughput from {few.mb_s} to
+            {many.mb_s} MB/s, because its batches get smaller. The latency of a single write goes
+            from {few.p50_ms} to {many.p50_ms} ms, and the duration of a rebalance from
+            {few.rebalance_ms} to {many.rebalance_ms} ms. Each partition uses {each_kb} kB of broker
+            memory. Failover takes {fast} s with 10 partitions and {slow} s with {most_failed}.""",
+        advice=f"""Divide the peak record rate by the rate that one consumer can process. Round the
+            result up to a number with many divisors, such as 12, 24 or 60. More partitions raise
+            the write throughput only if they spread the load over more brokers or disks.
+
+            A single application does not need millions of partitions. To keep each customer's
+            records in order, use the customer as the key instead of creating a partition per
+            customer. Such numbers arise only on platforms with thousands of tenants and many
+            brokers. Extrapolating from this run, a million partitions would use {each_kb} GB of
+            memory before replication.""",
         charts=[
-            Lines("Consumers on six partitions", consumers, "consumers", "per_s"),
-            Lines("One producer, more partitions", cost, "partitions", "mb_s", log_x=True),
-            Bars("Memory of the broker", cost, "partitions", "memory"),
-            Bars("Writable again after a broker is killed", failover, "partitions", "failover_s"),
+            Lines("Throughput of a group on six partitions", consumers, "consumers", "per_s"),
+            Lines(
+                "Throughput of one producer by partition count",
+                cost,
+                "partitions",
+                "mb_s",
+                log_x=True,
+            ),
+            Bars("Broker memory by partition count", cost, "partitions", "memory"),
+            Bars("Failover time after a broker is killed", failover, "partitions", "failover_s"),
         ],
         claims=[
-            Claim("Six consumers beat one (factor)", ratio(six, one), at_least=5),
-            Claim("Twelve do not beat six (factor)", ratio(twelve, six), at_most=1.05),
-            Claim("Five do not beat three (factor)", ratio(five, three), at_most=1.05),
             Claim(
-                "Many partitions cost throughput (factor)", ratio(many.mb_s, few.mb_s), at_most=0.8
+                "Six consumers are faster than one (throughput ratio)", ratio(six, one), at_least=5
             ),
-            Claim("They cost memory (kB each)", each_kb, at_least=1),
-            Claim("They prolong failover (factor)", ratio(slow, fast), at_least=1),
+            Claim(
+                "Twelve consumers are no faster than six (throughput ratio)",
+                ratio(twelve, six),
+                at_most=1.05,
+            ),
+            Claim(
+                "Five consumers are no faster than three (throughput ratio)",
+                ratio(five, three),
+                at_most=1.05,
+            ),
+            Claim(
+                "Many partitions reduce producer throughput (ratio to 10 partitions)",
+                ratio(many.mb_s, few.mb_s),
+                at_most=0.8,
+            ),
+            Claim("Partitions use broker memory (kB per partition)", each_kb, at_least=1),
+            Claim(
+                "Many partitions slow down failover (ratio to 10 partitions)",
+                ratio(slow, fast),
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="partitions",
-    question="How many partitions, and how many consumers?",
-    expectation="""A partition has one consumer in a group, so the gain should stop there, while
-        the costs keep growing with every partition.""",
+    question="How many partitions and consumers does a topic need?",
+    expectation="""A group assigns each partition to one consumer, so adding consumers should stop
+        helping once each partition has one. The cost of partitions should keep growing with their
+        number.""",
     measurements=(cost, failover, consumers),
     explain=explain,
     quick_s=40,

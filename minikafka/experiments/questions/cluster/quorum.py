@@ -20,8 +20,11 @@ _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 
 @measurement(Venue.SIMULATION, TRANSCRIPT)
 def election(options: Options) -> Iterator[Row]:
-    """The leader of three controllers loses power. Messages appear when they arrive, so those to
-    the dead node are missing."""
+    """The leader of three controllers loses power.
+
+    Each message is listed at the time of its arrival, so messages to the dead controller do not
+    appear.
+    """
     yield from simulate(_elect, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
@@ -59,8 +62,11 @@ def _election_message(event: Event) -> tuple[int, str] | None:
 
 @measurement(Venue.SIMULATION, TRANSCRIPT)
 def commit(options: Options) -> Iterator[Row]:
-    """A topic is created on a healthy quorum. One follower is 5 ms away, and a flush takes about
-    1 ms. Fetches that bring no news are left out."""
+    """A topic is created on a healthy quorum.
+
+    The link to one follower has a latency of 5 ms, and a flush takes about 1 ms. Fetch requests
+    that carry no new information are omitted.
+    """
     yield from simulate(_commit, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
@@ -106,30 +112,40 @@ def explain(election: Table, commit: Table) -> Answer:
     committed_ms = _moments(commit, "commits")[0]
     copies = sum(moment <= committed_ms for moment in _moments(commit, "flushed"))
     return Answer(
-        summary="""The controllers keep the metadata in a Raft log. A majority elects its leader,
-            and a record counts once a majority has it on disk.""",
-        finding=f"""After {asked[0]} ms without the leader, a follower asks whether the other would
-            vote for it. This pre-vote (KIP-996) is refused by a node that still trusts the leader,
-            so a single confused node cannot depose it. Once it is granted, the candidate raises the
-            epoch and asks for real votes. A node votes once per epoch, and only for a log at least
-            as recent as its own. With two votes of three, its own included, there is a new leader
-            at {leads[0]} ms.""",
-        advice=f"""Followers pull records with Fetch (KIP-595), flush them, and acknowledge them by
-            fetching from the next offset. The leader commits the new topic after {committed_ms} ms,
-            when {copies} of 3 have it on disk, without waiting for the distant one. Any two
-            majorities share a node, so every future leader has every committed record. Brokers
-            follow the same log without voting, which is what replaces ZooKeeper (KIP-500). Run
-            three controllers to survive one failure, or five to survive two.""",
+        summary="""The controllers store the metadata in a Raft log. A majority of them elects the
+            leader of that log, and a record is committed once a majority has written it to
+            disk.""",
+        finding=f"""After {asked[0]} ms without a leader, a follower asks the other follower whether
+            it would vote for it. A controller that still considers the leader alive refuses this
+            pre-vote (KIP-996), so a single controller with a bad connection cannot depose a healthy
+            leader. Once the pre-vote is granted, the candidate increments the epoch and requests
+            real votes. A controller votes only once per epoch, and only for a candidate whose log
+            is at least as recent as its own. The candidate needs two of the three votes, including
+            its own, and becomes the leader at {leads[0]} ms.""",
+        advice=f"""Followers pull records with Fetch requests (KIP-595) and flush them to disk. They
+            acknowledge the records by fetching from the next offset. The leader commits the new
+            topic after {committed_ms} ms, when {copies} of 3 controllers have it on disk, and does
+            not wait for the distant follower. Any two majorities have a controller in common, so
+            every future leader has every committed record. Brokers replicate the same log without
+            voting, and this log replaces ZooKeeper (KIP-500).
+
+            Run three controllers to tolerate one failure, or five to tolerate two.""",
         charts=[
-            Messages("An election among three controllers", election),
-            Messages("A commit", commit),
+            Messages("Leader election among three controllers", election),
+            Messages("Committing a metadata change", commit),
         ],
         claims=[
-            Claim("One leader is elected", len(leads) == 1),
+            Claim("Exactly one leader is elected", len(leads) == 1),
             Claim(
-                "It first wins a pre-vote and a vote", sum(ms <= leads[0] for ms in granted) >= 2
+                "The new leader wins a pre-vote and a vote before it takes over",
+                sum(ms <= leads[0] for ms in granted) >= 2,
             ),
-            Claim("The commit waits for a majority and no more (copies)", copies, 2, 2),
+            Claim(
+                "A commit waits for a majority, but not for all controllers (copies on disk)",
+                copies,
+                2,
+                2,
+            ),
         ],
     )
 
@@ -140,8 +156,9 @@ def _moments(transcript: Table, prefix: str) -> list[Figure]:
 
 EXPERIMENT: Final = Experiment(
     name="quorum",
-    question="How does the quorum agree without ZooKeeper?",
-    expectation="Two of three controllers should be enough, both to elect and to commit.",
+    question="How do the controllers agree on metadata without ZooKeeper?",
+    expectation="""Two of three controllers should be enough to elect a leader and to commit a
+        record.""",
     measurements=(election, commit),
     explain=explain,
     quick_s=1,

@@ -45,9 +45,12 @@ _LOADS: Final = {"bursts": _bursts, "slow follower": _slow_follower}
     },
 )
 def lag(options: Options) -> Iterator[Row]:
-    """A partition has three replicas and a minimum ISR of 2; a probe writes twice a second with
-    acks=all. Bursts: three times, another producer writes with acks=1 what the followers need 4 s
-    to copy. Slow follower: for a minute, one follower's link carries a tenth of what is written."""
+    """A partition has three replicas and a minimum ISR of 2.
+
+    A probe writes to it twice a second with acks=all. In the case "bursts", another producer writes
+    three bursts with acks=1, and the followers need 4 s to copy each burst. In the case "slow
+    follower", one follower's network link carries only a tenth of the write rate for one minute.
+    """
     for load, limit_ms in product(_LOADS, _LIMITS_MS):
         settings = {"replica.lag.time.max.ms": str(limit_ms)}
         yield {
@@ -82,38 +85,65 @@ def explain(lag: Table) -> Answer:
     nervous, calm, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
     short, medium, long = (lag.row("slow follower", limit).gap_s for limit in _LIMITS_MS)
     return Answer(
-        summary="""Longer than followers need to copy your largest burst, and no longer than you
-            can let one slow follower stall `acks=all`.""",
-        finding=f"""With a limit of 1 s, three bursts remove healthy followers from the ISR
-            {nervous.removals} times, and for {nervous.below_min_s} s the partition has too few
-            replicas to accept acks=all. With 10 s there are {calm.removals} removals. A follower
-            that really is too slow holds up every acks=all write until it is removed: the longest
-            gap is {short} s with a limit of 1 s, {medium} s with 10 s and {long} s with the default
-            of 30 s.""",
-        advice="""A follower is in sync if it has caught up with the leader at some moment within
-            the limit, however many records it is behind now. The leader checks twice per limit, so
-            removal can take one and a half times as long. Lower the default only if such a stall
-            hurts more than a flapping ISR. The limit does not govern dead brokers, which the
-            controller removes when their session ends.""",
+        summary="""Set it higher than the time that followers need to copy your largest burst of
+            writes. Keep it below the time for which you can let one slow follower stall `acks=all`
+            writes.""",
+        finding=f"""With a limit of 1 s, three bursts cause {nervous.removals} removals of healthy
+            followers from the ISR. For {nervous.below_min_s} s, the partition then has too few
+            in-sync replicas to accept acks=all writes. With a limit of 10 s, there are
+            {calm.removals} removals.
+
+            A follower that really is too slow delays every acks=all write until it is removed from
+            the ISR. The longest gap between writes is {short} s with a limit of 1 s, {medium} s
+            with 10 s, and {long} s with the default of 30 s.""",
+        advice="""A follower is in sync if it has caught up with the leader at any time within the
+            limit, no matter how many records it is behind now. The leader checks its followers at
+            intervals of half the limit, so a removal can take 1.5 times the limit. Lower the
+            default only if stalled writes hurt you more than frequent ISR changes. The limit does
+            not apply to dead brokers, which the controller removes when their session expires.""",
         charts=[
-            Bars("Bursts: false alarms", lag.where(load="bursts"), "limit", "removals"),
             Bars(
-                "A slow follower: stalled writes", lag.where(load="slow follower"), "limit", "gap_s"
+                "Healthy followers removed during bursts",
+                lag.where(load="bursts"),
+                "limit",
+                "removals",
+            ),
+            Bars(
+                "Write stall caused by a slow follower",
+                lag.where(load="slow follower"),
+                "limit",
+                "gap_s",
             ),
         ],
         claims=[
-            Claim("A limit below the burst removes followers", nervous.removals, at_least=3),
-            Claim("A limit above it removes none", calm.removals, at_most=0),
-            Claim("The stall grows with the limit", short < medium < long),
-            Claim("It ends within 1.5 times the limit of 30 s", long, at_most=46),
+            Claim(
+                "A limit shorter than a burst removes healthy followers (removals)",
+                nervous.removals,
+                at_least=3,
+            ),
+            Claim(
+                "A limit longer than a burst removes no followers (removals)",
+                calm.removals,
+                at_most=0,
+            ),
+            Claim(
+                "A slow follower stalls writes for longer when the limit is higher",
+                short < medium < long,
+            ),
+            Claim(
+                "With a limit of 30 s, the stall ends within about 1.5 times the limit (s)",
+                long,
+                at_most=46,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="replica-lag",
-    question="How long should `replica.lag.time.max.ms` be?",
-    expectation="A short limit should mistake bursts for failures, a long one stall writers.",
+    question="How should I set `replica.lag.time.max.ms`?",
+    expectation="""A short limit should mistake bursts of writes for follower failures. A long limit
+        should let a slow follower stall producers.""",
     measurements=(lag,),
     explain=explain,
     quick_s=4,

@@ -42,7 +42,7 @@ _SETUPS: Final = {
     Venue.ANY_CLUSTER,
     {
         "replicas": "replicas",
-        "disk": "bytes on disk per byte",
+        "disk": "bytes on disk per byte of data",
         **BROKER_CPU,
         **THROUGHPUT,
         **LATENCY,
@@ -50,8 +50,11 @@ _SETUPS: Final = {
     noisy=True,
 )
 async def cost(options: Options) -> AsyncIterator[Row]:
-    """Records of 1 KiB go to one partition with acks=all. Disk and CPU are sums over the brokers.
-    Latency is of one record at a time."""
+    """A producer writes 1 KiB records to one partition with acks=all.
+
+    Disk space and CPU time are totals over all brokers. Latency is measured with one record at a
+    time.
+    """
     values = random_values(1_000, 1_024)
     async with open_target(options, brokers=3) as target:
         for replicas in (1, 2, 3)[: len(target.broker_ids)]:
@@ -66,14 +69,18 @@ async def cost(options: Options) -> AsyncIterator[Row]:
     Venue.SIMULATION,
     {
         "setup": "setup",
-        "total": "network bytes per byte",
-        "cross_rack": "bytes between racks per byte",
+        "total": "network bytes per byte of data",
+        "cross_rack": "bytes between racks per byte of data",
     },
 )
 def network(options: Options) -> Iterator[Row]:
-    """1,000 JSON events are written and read once, at first one to a batch; each "+" adds to the
-    row above. Every broker has its own rack. The producer is in the leader's, the consumer in a
-    follower's. Bytes include requests and packet headers, per byte of the events."""
+    """A producer writes 1,000 JSON events, and a consumer reads them once.
+
+    The first rows use one event per batch. Each row that starts with "+" adds one optimization to
+    the row above. Every broker is in a different rack. The producer is in the leader's rack, and
+    the consumer is in a follower's rack. The byte counts include requests and packet headers, and
+    are divided by the size of the events.
+    """
     for name, setup in _SETUPS.items():
         yield {"setup": name, **simulate(_count_bytes, setup, topology="1+3")}
 
@@ -115,36 +122,55 @@ def explain(cost: Table, network: Table) -> Answer:
     one, three = cost.row(1), cost.row(3)
     single, _, triple, batched, compressed, nearby = map(network.row, _SETUPS)
     return Answer(
-        summary="""Three replicas take three times the disk, and more network, CPU and latency.
-            On text, batching and compression save more traffic than replication adds.""",
-        finding=f"""From one replica to three, a byte takes {three.disk} bytes of disk instead of
-            {one.disk}, a GB {three.broker_cpu} CPU-seconds instead of {one.broker_cpu}, and an
-            acknowledgement {three.p50_ms} ms instead of {one.p50_ms}. Written singly and read once,
-            a byte of JSON causes {single.total} bytes of traffic with one replica and
-            {triple.total} with three. Batching brings that to {batched.total} and gzip to
-            {compressed.total}. Reading from the follower in the consumer's rack cuts the part that
-            crosses racks from {compressed.cross_rack} to {nearby.cross_rack}.""",
-        advice="""Save on bytes before you save on replicas: what the producer saves is saved again
-            on every replica and for every consumer. Reading from followers (KIP-392: `client.rack`,
-            `broker.rack` and `replica.selector.class`) moves traffic without reducing it, which
-            pays where traffic between zones is billed. Local brokers share the same cores, so
-            their throughput drops more than it would on three machines.""",
+        summary="""Three replicas use three times the disk space, and add network traffic, CPU time
+            and latency. For text data, batching and compression save more traffic than replication
+            adds.""",
+        finding=f"""With three replicas instead of one, each byte of data uses {three.disk} bytes of
+            disk instead of {one.disk}. The brokers spend {three.broker_cpu} CPU-seconds per GB
+            instead of {one.broker_cpu}, and an acknowledgement takes {three.p50_ms} ms instead of
+            {one.p50_ms}.
+
+            When records are written one per batch and read once, each byte of JSON causes
+            {single.total} bytes of network traffic with one replica and {triple.total} with three.
+            Batching reduces that to {batched.total} bytes, and adding gzip reduces it to
+            {compressed.total}. If the consumer reads from the follower in its own rack, the traffic
+            between racks falls from {compressed.cross_rack} to {nearby.cross_rack} bytes.""",
+        advice="""Reduce the size of the data before you reduce the number of replicas. Every byte
+            that the producer saves is saved again for each replica and each consumer. Fetching from
+            followers (KIP-392: `client.rack`, `broker.rack` and `replica.selector.class`) does not
+            reduce the total traffic, but it helps if you pay for traffic between zones.
+
+            Local brokers share the cores of one machine, so replication reduces their throughput
+            more than it would on three machines.""",
         charts=[
-            Bars("All traffic for one byte of JSON", network, "setup", "total"),
-            Bars("The part that crosses racks", network, "setup", "cross_rack"),
-            Bars("CPU of all brokers", cost, "replicas", "broker_cpu"),
+            Bars("Total network traffic per byte of JSON", network, "setup", "total"),
+            Bars("Traffic between racks per byte of JSON", network, "setup", "cross_rack"),
+            Bars("Total CPU time of all brokers", cost, "replicas", "broker_cpu"),
         ],
         claims=[
-            Claim("Three replicas triple the disk (factor)", ratio(three.disk, one.disk), 2.9, 3.1),
-            Claim("They cost CPU (factor)", ratio(three.broker_cpu, one.broker_cpu), at_least=1.5),
-            Claim("They cost latency (factor)", ratio(three.p50_ms, one.p50_ms), at_least=1.2),
             Claim(
-                "Batched and compressed, three cause less traffic than one (factor)",
+                "Three replicas use three times the disk space (ratio to one replica)",
+                ratio(three.disk, one.disk),
+                2.9,
+                3.1,
+            ),
+            Claim(
+                "Three replicas use more CPU (ratio to one replica)",
+                ratio(three.broker_cpu, one.broker_cpu),
+                at_least=1.5,
+            ),
+            Claim(
+                "Three replicas have a higher latency (ratio to one replica)",
+                ratio(three.p50_ms, one.p50_ms),
+                at_least=1.2,
+            ),
+            Claim(
+                "Three replicas with batching and gzip cause less traffic than one without (ratio)",
                 ratio(compressed.total, single.total),
                 at_most=1,
             ),
             Claim(
-                "Follower reads save traffic between racks (factor)",
+                "Fetching from a follower reduces the traffic between racks (ratio)",
                 ratio(nearby.cross_rack, compressed.cross_rack),
                 at_most=0.8,
             ),
@@ -154,8 +180,9 @@ def explain(cost: Table, network: Table) -> Answer:
 
 EXPERIMENT: Final = Experiment(
     name="replication",
-    question="What does replication cost, and how do I get some of it back?",
-    expectation="Every replica should add one copy on disk and one on the network.",
+    question="What does replication cost, and how can I reduce that cost?",
+    expectation="""Each replica should add one copy of the data on disk and one copy on the
+        network.""",
     measurements=(cost, network),
     explain=explain,
     quick_s=10,

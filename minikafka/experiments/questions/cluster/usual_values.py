@@ -22,12 +22,12 @@ from minikafka_client import (
     Venue.SIMULATION,
     {
         "setup": "replicas / minimum ISR",
-        "tolerated": "brokers that may fail while writes go on",
+        "tolerated": "broker failures tolerated",
         "copies": "copies of the last acknowledged write",
     },
 )
 def replicas(options: Options) -> Iterator[Row]:
-    """The brokers of a partition are killed one by one, until acks=all writes stop."""
+    """The brokers that host a partition are killed one at a time, until acks=all writes stop."""
     for count, min_isr in ((2, 1), (2, 2), (3, 1), (3, 2), (3, 3)):
         yield {
             "setup": f"{count} / {min_isr}",
@@ -48,9 +48,11 @@ async def _kill_in_turn(world: World, count: int, min_isr: int) -> Row:
     return {"tolerated": len(isr_sizes) - 1, "copies": isr_sizes[-1]}
 
 
-@measurement(Venue.SIMULATION, {"age": "n-th newest batch", "response": "response to its retry"})
+@measurement(
+    Venue.SIMULATION, {"age": "batch (1 is the newest)", "response": "response to the retry"}
+)
 def in_flight(options: Options) -> Iterator[Row]:
-    """An idempotent producer writes seven batches, and then sends each of them again."""
+    """An idempotent producer writes seven batches, and then sends each batch again."""
     yield from simulate(_retry_old_batches)
 
 
@@ -69,10 +71,10 @@ async def _retry_old_batches(world: World) -> list[Row]:
 
 @measurement(
     Venue.SIMULATION,
-    {"heartbeat": "heartbeat.interval.ms", "expelled": "pauses that cost the membership (of 10)"},
+    {"heartbeat": "heartbeat.interval.ms", "expelled": "removals from the group in 10 pauses"},
 )
 def heartbeats(options: Options) -> Iterator[Row]:
-    """A group member with a session timeout of 9 s freezes ten times for 5 s, at random moments."""
+    """A group member with a session timeout of 9 s is paused ten times for 5 s, at random times."""
     for interval_ms in (1_000, 3_000, 6_000, 8_000):
         yield {"heartbeat": interval_ms, "expelled": simulate(_freeze_repeatedly, interval_ms)}
 
@@ -94,41 +96,73 @@ def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
     window = in_flight.where(response="recognized").largest("age")
     third, late = heartbeats.row(3_000).expelled, heartbeats.row(8_000).expelled
     return Answer(
-        summary="""Three replicas with a minimum of two is arithmetic, five requests in flight is a
-            constant in the broker, and a heartbeat at a third of the session is a safety margin.
-            All three hold here.""",
-        finding=f"""Three replicas with a minimum ISR of two keep writing with {usual.tolerated}
-            broker down and still make {usual.copies} copies; every other setup of up to three gives
-            up one or the other. The broker recognizes a retry of a producer's last {window} batches
-            in a partition and no older one, hence the limit on requests in flight with idempotence
-            (KIP-98, the default since KIP-679). A member survives a pause of the session timeout
-            minus one heartbeat interval: of ten pauses of 5 s in a session of 9 s, {third} expel it
-            with a heartbeat every 3 s, and {late} with one every 8 s.""",
-        advice="""These three follow from the protocol, so they hold on any hardware. Other defaults
-            are judgments about typical workloads, and have been revised: `linger.ms` from 0 to 5
-            (KIP-1030), the consumer's session timeout from 10 to 45 s (KIP-735), and
-            `replica.lag.time.max.ms` from 10 to 30 s (KIP-537). The experiments `batching`,
-            `rebalances` and `replica-lag` measure the old and the new value of each.""",
+        summary="""Three replicas with a minimum ISR of two is the smallest setup that tolerates a
+            failure and still stores two copies. The limit of five in-flight requests matches a
+            constant in the broker. A heartbeat interval of a third of the session timeout is a
+            safety margin. The measurements support all three.""",
+        finding=f"""With three replicas and a minimum ISR of two, writes continue while
+            {usual.tolerated} broker is down, and each write still has {usual.copies} copies. Every
+            other setup with up to three replicas loses one of these two properties.
+
+            The broker recognizes a retry of a producer's last {window} batches in a partition, but
+            not of older batches. This is why idempotence limits the number of requests in flight
+            (KIP-98, enabled by default since KIP-679).
+
+            A group member survives a pause of up to the session timeout minus one heartbeat
+            interval. With a session timeout of 9 s, {third} of ten 5 s pauses remove the member
+            from its group if it sends a heartbeat every 3 s. With a heartbeat every 8 s, {late} of
+            the ten pauses do.""",
+        advice="""These three recommendations follow from the protocol, so they apply on any
+            hardware. Other defaults are judgments about typical workloads, and Kafka has changed
+            them over time: `linger.ms` from 0 to 5 (KIP-1030), the consumer's session timeout from
+            10 to 45 s (KIP-735), and `replica.lag.time.max.ms` from 10 to 30 s (KIP-537). The
+            experiments `batching`, `rebalances` and `replica-lag` measure the old and the new value
+            of each.""",
         charts=[
-            Bars("Availability: failures that writes survive", replicas, "setup", "tolerated"),
-            Bars("Durability: copies in the worst case", replicas, "setup", "copies"),
-            Bars("Pauses of 5 s in a session of 9 s", heartbeats, "heartbeat", "expelled"),
+            Bars(
+                "Availability: broker failures that writes survive", replicas, "setup", "tolerated"
+            ),
+            Bars("Durability: copies of a write in the worst case", replicas, "setup", "copies"),
+            Bars(
+                "Effect of 5 s pauses with a session timeout of 9 s",
+                heartbeats,
+                "heartbeat",
+                "expelled",
+            ),
         ],
         claims=[
-            Claim("Only 3 / 2 survives a failure with two copies", safe == ["3 / 2"]),
-            Claim("The broker remembers five batches", window, 5, 5),
-            Claim("Heartbeats at a third ride out the pauses (expulsions)", third, at_most=0),
-            Claim("Rare heartbeats do not (expulsions)", late, at_least=1),
+            Claim(
+                "Only 3 replicas with a minimum ISR of 2 survive a failure and keep two copies",
+                safe == ["3 / 2"],
+            ),
+            Claim(
+                "The broker recognizes retries of a producer's last five batches (batches)",
+                window,
+                5,
+                5,
+            ),
+            Claim(
+                "With a heartbeat every 3 s, the member survives the pauses (removals)",
+                third,
+                at_most=0,
+            ),
+            Claim(
+                "With a heartbeat every 8 s, the member is removed from the group (removals)",
+                late,
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="usual-values",
-    question="Where do the usual recommended values come from, and do they hold?",
-    expectation="If a value has a reason, something should break just beyond it.",
+    question="Where do the commonly recommended settings come from, and are they right?",
+    expectation="""If there is a reason for a recommended value, something should break just beyond
+        that value.""",
     measurements=(replicas, in_flight, heartbeats),
     explain=explain,
     quick_s=3,
     full_s=3,
+    labels={"recognized": "recognized as a duplicate"},
 )

@@ -34,9 +34,11 @@ _CHUNKS_KIB: Final = (4, 64, 1_024)
     noisy=True,
 )
 def system_calls(options: Options) -> Iterator[Row]:
-    """Without a broker: a file goes over a loopback socket to another process, in responses that
-    each have a small header. For a cold cache, the file is evicted first; the disk itself or a
-    hypervisor may still cache it."""
+    """A process sends a file to another process over a loopback socket, without a broker.
+
+    The file is split into responses that each have a small header. For a cold cache, the file is
+    first evicted from the page cache. The disk or a hypervisor may still cache it.
+    """
     cases = [("warm", chunk) for chunk in _CHUNKS_KIB] + [("cold", 1_024)] * CAN_EVICT
     with file_transfer(64 * options.scale) as transfer:
         for (cache, chunk), method in product(cases, METHODS):
@@ -46,12 +48,15 @@ def system_calls(options: Options) -> Iterator[Row]:
 
 @measurement(
     Venue.THIS_MACHINE,
-    {"chunk": "KiB per response", "path": "sent by", **THROUGHPUT, **BROKER_CPU},
+    {"chunk": "KiB per response", "path": "method", **THROUGHPUT, **BROKER_CPU},
     noisy=True,
 )
 async def broker(options: Options) -> AsyncIterator[Row]:
-    """With a broker: the SDK reads a log from the page cache, and `minikafka.send.path`
-    has the broker read and write, or use sendfile. With TLS it has to read, encrypt and write."""
+    """The SDK reads a log from a broker that has the log in its page cache.
+
+    The setting `minikafka.send.path` selects whether the broker uses read and write or sendfile.
+    With TLS, the broker has to read, encrypt and write the data.
+    """
     values = random_values(100, 15_000)
     targets = {
         path: open_target(Options(), settings={"minikafka.send.path": path})
@@ -78,33 +83,39 @@ def explain(calls: Table, broker: Table) -> Answer:
     writing, sending = (broker.row(1_024, path).broker_cpu for path in ("write", "sendfile"))
     encrypting = broker.row(1_024, "TLS").broker_cpu
     return Answer(
-        summary="""It saves CPU on large responses from the page cache. Small responses cost system
-            calls and cold data costs disk reads, however they are sent. TLS rules it out.""",
-        finding=f"""In responses of 1 MiB from the page cache, a GB costs the sender
-            {copied.client_cpu} CPU-seconds with read and write, {mapped.client_cpu} with mmap and
-            {direct.client_cpu} with sendfile. In responses of 4 KiB it is {small_copied.client_cpu}
-            with read and write and {small_direct.client_cpu} with sendfile, which needs a separate
-            write for the header. From a cold cache sendfile reaches {cold_direct.mb_s} MB/s instead
-            of {direct.mb_s}, and read and write {cold_copied.mb_s} instead of {copied.mb_s}. A
-            whole broker that serves 1 MiB fetches needs {writing} CPU-seconds per GB when it
-            copies, {sending} with sendfile and {encrypting} with TLS.""",
-        advice="""Read and write copies each byte twice, mmap once, and sendfile only passes on
-            references to pages. Kafka can use it because a batch is the same on disk and on the
-            wire. To benefit, leave memory to the page cache and let fetches grow with
-            `fetch.min.bytes`. On the loopback interface the sender also does some of the receiver's
-            work, so a network card will show other factors. With TLS the bytes on the wire are no
-            longer those on disk: minikafka, like Kafka, reads and encrypts them for each consumer
-            anew, so allow for that CPU before you turn it on.""",
+        summary="""Zero copy saves CPU on large responses that come from the page cache. It does not
+            help with small responses, where system calls dominate, or with cold data, where disk
+            reads dominate. It cannot be used with TLS.""",
+        finding=f"""For 1 MiB responses from the page cache, the sender spends {copied.client_cpu}
+            CPU-seconds per GB with read and write, {mapped.client_cpu} with mmap, and
+            {direct.client_cpu} with sendfile. For 4 KiB responses, it spends
+            {small_copied.client_cpu} with read and write and {small_direct.client_cpu} with
+            sendfile, which needs a separate write for the header. With a cold cache, sendfile
+            reaches {cold_direct.mb_s} MB/s instead of {direct.mb_s}, and read and write reaches
+            {cold_copied.mb_s} MB/s instead of {copied.mb_s}.
+
+            A complete broker that serves 1 MiB fetches spends {writing} CPU-seconds per GB with
+            read and write, {sending} with sendfile, and {encrypting} with TLS.""",
+        advice="""Using read and write copies each byte twice, and using mmap copies it once.
+            sendfile only passes references to pages. Kafka can use sendfile because a batch has the
+            same format on disk and on the network. To benefit from it, leave enough memory for the
+            page cache, and make fetches larger with `fetch.min.bytes`. On the loopback interface
+            the sender also does some of the receiver's work, so the ratios will differ on a real
+            network.
+
+            With TLS, the bytes on the network differ from the bytes on disk. Like Apache Kafka,
+            minikafka then reads and encrypts the data separately for each consumer. Allow for that
+            CPU time before you enable TLS.""",
         charts=[
             Bars(
-                "Sending from the page cache",
+                "CPU cost of sending from the page cache",
                 calls.where(cache="warm"),
                 "chunk",
                 "client_cpu",
                 "method",
             ),
             Bars(
-                "Warm and cold, 1 MiB per response",
+                "Throughput with a warm and a cold cache, 1 MiB per response",
                 calls.where(chunk=1_024),
                 "cache",
                 "mb_s",
@@ -113,31 +124,46 @@ def explain(calls: Table, broker: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "sendfile needs less CPU at 1 MiB (factor)",
+                "For 1 MiB responses, sendfile uses less CPU than read and write (ratio)",
                 ratio(direct.client_cpu, copied.client_cpu),
                 at_most=0.8,
             ),
             Claim(
-                "It saves little or nothing at 4 KiB (factor)",
+                "For 4 KiB responses, sendfile saves little or no CPU (ratio)",
                 ratio(small_direct.client_cpu, small_copied.client_cpu),
                 at_least=0.8,
             ),
-            Claim("The cold file came from the disk (%)", cold_direct.from_disk, at_least=90),
             Claim(
-                "A cold cache is slower (factor)", ratio(cold_direct.mb_s, direct.mb_s), at_most=1
+                "With a cold cache, the file was read from disk (%)",
+                cold_direct.from_disk,
+                at_least=90,
             ),
-            Claim("The broker saves CPU at 1 MiB (factor)", ratio(sending, writing), at_most=1),
-            Claim("TLS costs more than copying (factor)", ratio(encrypting, writing), at_least=1),
+            Claim(
+                "A cold cache is slower than a warm cache (throughput ratio)",
+                ratio(cold_direct.mb_s, direct.mb_s),
+                at_most=1,
+            ),
+            Claim(
+                "For 1 MiB fetches, the broker uses less CPU with sendfile (ratio)",
+                ratio(sending, writing),
+                at_most=1,
+            ),
+            Claim(
+                "TLS uses more CPU than unencrypted read and write (ratio)",
+                ratio(encrypting, writing),
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="zero-copy",
-    question="When does zero copy pay?",
-    expectation="Avoiding copies should matter only where copying is most of the work.",
+    question="When does zero copy help?",
+    expectation="""Avoiding copies should matter only where copying is most of the work.""",
     measurements=(system_calls, broker),
     explain=explain,
     quick_s=16,
     full_s=75,
+    labels={"write": "read, write"},
 )

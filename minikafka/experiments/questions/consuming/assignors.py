@@ -28,14 +28,16 @@ _PARTITIONS: Final = "unequal partitions"
         **DISRUPTION,
         "moved_percent": "partitions moved (%)",
         "pause_s": "average pause of a partition (s)",
-        "spread": "most minus fewest partitions of a member",
+        "spread": "largest difference in partitions per member",
     },
 )
 def departure(options: Options) -> Iterator[Row]:
-    """A group reads two topics, each with 1.5 partitions per member, and one member leaves. A
-    member needs 1 s to finish its work when partitions are revoked. Timeouts are the defaults.
-    The leaver is a third of the way through the sorted member ids; range moves more or fewer
-    partitions for other positions."""
+    """One member leaves a group that reads two topics, each with 1.5 partitions per member.
+
+    A member needs 1 s to finish its work when partitions are revoked. All timeouts have their
+    defaults. The member that leaves is a third of the way through the sorted member ids. For other
+    positions, range moves more or fewer partitions.
+    """
     for size, name in product((3, 10, 20, 50, 200) if options.full else (3, 20, 200), PROTOCOLS):
         yield {"members": size, "assignor": name, **simulate(_leave, size, PROTOCOLS[name])}
 
@@ -62,12 +64,15 @@ async def _leave(world: World, size: int, protocol: Mapping[str, Any]) -> Row:
     {
         "case": "case",
         "assignor": "assignor",
-        "overload": "busiest member's load over its fair share",
+        "overload": "busiest member's load / fair share",
     },
 )
 def custom(options: Options) -> Iterator[Row]:
-    """Three members share 12 partitions. Either one machine is four times as fast as each of the
-    others, or four partitions have 10, 6, 4 and 2 times the traffic of the rest."""
+    """Three members share 12 partitions.
+
+    In the case "unequal machines", one machine is four times as fast as each of the others. In the
+    case "unequal partitions", four partitions have 10, 6, 4 and 2 times the traffic of the others.
+    """
     for case, name in product((_MACHINES, _PARTITIONS), ("range", "cooperative-sticky", "custom")):
         yield {"case": case, "assignor": name, "overload": simulate(_overload, case, name)}
 
@@ -99,46 +104,77 @@ def explain(departure: Table, custom: Table) -> Answer:
     own = [custom.row(case, "custom").overload for case in (_MACHINES, _PARTITIONS)]
     incremental_s = max(cooperative.idle_s, modern.idle_s)
     return Answer(
-        summary="""KIP-848, or cooperative-sticky on the classic protocol: they move only what must
-            move, and everything else keeps running. The larger the group, the more it matters.""",
+        summary="""Use the KIP-848 protocol, or cooperative-sticky with the classic protocol. Both
+            move only the partitions that have to move, and keep consuming the others. The benefit
+            grows with the size of the group.""",
         finding=f"""When one of 200 members leaves, range moves {ranged.moved} of 600 partitions,
-            round-robin {robin.moved}, sticky {sticky.moved}, cooperative-sticky {cooperative.moved}
-            and the broker's assignor (KIP-848) {modern.moved}. Sticky (KIP-54) still revokes
-            everything first: summed over the partitions, processing stops for {sticky.idle_s} s.
-            That is {cooperative.idle_s} s with cooperative-sticky (KIP-429) and {modern.idle_s} s
-            with KIP-848, whose members learn of changes by rarer heartbeats. Range gives the
-            remainder of every topic to the same members, so their shares differ by {ranged.spread}
-            partitions, against {cooperative.spread} with cooperative-sticky.""",
-        advice=f"""Keep range for joins, where one member needs the same partition of several
-            topics. Write an assignor only if equal counts are not equal work. With
-            cooperative-sticky the busiest member has {usual[0]} times its fair share on unequal
-            machines and {usual[1]} times on unequal partitions; the two assignors below bring that
-            to {own[0]:.1f} and {own[1]:.1f}.
-            Pass one as `Consumer(assignors=[by_capacity(4)])`. They need
-            the classic protocol, and they are not sticky.""",
+            round-robin moves {robin.moved}, sticky moves {sticky.moved}, cooperative-sticky moves
+            {cooperative.moved}, and the broker's assignor (KIP-848) moves {modern.moved}.
+
+            Sticky (KIP-54) still revokes all partitions first, so processing stops for
+            {sticky.idle_s} s, summed over all partitions. That sum is {cooperative.idle_s} s with
+            cooperative-sticky (KIP-429). It is {modern.idle_s} s with KIP-848, whose members send
+            heartbeats less often and so learn of changes later.
+
+            Range gives the leftover partitions of every topic to the same members. The members'
+            partition counts therefore differ by up to {ranged.spread}, compared with
+            {cooperative.spread} for cooperative-sticky.""",
+        advice=f"""Use range for joins, where one member needs the same partition number of several
+            topics. Write a custom assignor only if equal partition counts do not mean equal work.
+            With cooperative-sticky, the busiest member gets {usual[0]} times its fair share of the
+            load when the machines differ in speed, and {usual[1]} times when the partitions differ
+            in traffic. The two assignors below reduce that to {own[0]:.1f} and {own[1]:.1f}. To use
+            one, pass it to the consumer, as in `Consumer(assignors=[by_capacity(4)])`. Both require
+            the classic protocol, and neither is sticky.""",
         charts=[
             Bars(
-                "One member leaves: what moves", departure, "assignor", "moved_percent", "members"
+                "Partitions moved when one member leaves",
+                departure,
+                "assignor",
+                "moved_percent",
+                "members",
             ),
             Bars(
-                "One member leaves: what stands still", departure, "assignor", "pause_s", "members"
+                "Processing pause when one member leaves",
+                departure,
+                "assignor",
+                "pause_s",
+                "members",
             ),
-            Bars("When a custom assignor helps", custom, "case", "overload", "assignor"),
+            Bars(
+                "Load imbalance with built-in and custom assignors",
+                custom,
+                "case",
+                "overload",
+                "assignor",
+            ),
         ],
         claims=[
             Claim(
-                "Sticky assignors move only the leaver's partitions",
+                "The sticky assignors move only the partitions of the member that left "
+                "(partitions)",
                 max(sticky.moved, cooperative.moved, modern.moved),
                 at_most=5,
             ),
-            Claim("The others move many more", min(ranged.moved, robin.moved), at_least=20),
             Claim(
-                "Eager rebalances pause more (factor)",
+                "Range and round-robin move many more (partitions)",
+                min(ranged.moved, robin.moved),
+                at_least=20,
+            ),
+            Claim(
+                "An eager rebalance pauses processing for longer than an incremental one (ratio)",
                 ratio(sticky.idle_s, incremental_s),
                 at_least=10,
             ),
-            Claim("Range is less balanced", ranged.spread > cooperative.spread),
-            Claim("The custom assignors balance the load (factor)", max(own), at_most=1.1),
+            Claim(
+                "Range balances partitions less evenly than cooperative-sticky",
+                ranged.spread > cooperative.spread,
+            ),
+            Claim(
+                "The custom assignors balance the load (busiest member's load / fair share)",
+                max(own),
+                at_most=1.1,
+            ),
         ],
         example=f"{inspect.getsource(by_capacity)}\n\n{inspect.getsource(by_traffic)}",
     )
@@ -147,8 +183,9 @@ def explain(departure: Table, custom: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="assignors",
     question="Which assignor should a consumer group use?",
-    expectation="""Range and round-robin ignore who had a partition, so they should move many.
-        Sticky should move few but stop all; the incremental protocols should stop only those.""",
+    expectation="""Range and round-robin ignore the previous owner of a partition, so they should
+        move many partitions. Sticky should move few partitions but pause all of them. The
+        incremental protocols should pause only the partitions that move.""",
     measurements=(departure, custom),
     explain=explain,
     quick_s=28,

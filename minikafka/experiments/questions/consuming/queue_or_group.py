@@ -62,7 +62,7 @@ class _Jobs:
         await asyncio.sleep(_SLOW_S if is_odd and self._load == _SLOW else _WORK_S)
         self._attempts[number] += 1
         if is_odd and self._load == _POISONOUS and self._attempts[number] < _ATTEMPTS:
-            raise ValueError("this job is poisonous")
+            raise ValueError("this job fails on purpose")
         self._finished_count += 1
         if self._finished_count == _JOB_COUNT:
             self._all_finished.set()
@@ -70,7 +70,7 @@ class _Jobs:
         self._overtaken_count += record.offset < last
         self._last_finished[record.partition] = max(last, record.offset)
         if is_odd and self._load == _POISONOUS:
-            raise ValueError("this job is poisonous, and now given up")
+            raise ValueError("this job fails on purpose, for the last time")
 
     async def figures(self) -> Row:
         """Wait until every job has finished or failed permanently, and return the results."""
@@ -90,17 +90,20 @@ class _Jobs:
         "load": "jobs",
         "setup": "setup",
         "median_ms": "median wait (ms)",
-        "p99_ms": "99th percentile (ms)",
+        "p99_ms": "p99 wait (ms)",
         "late": "jobs that wait over 1 s",
         "overtaken": "jobs finished out of order",
     },
 )
 def waits(options: Options) -> Iterator[Row]:
-    """400 jobs of 100 ms arrive within 20 s, in four partitions by chance. Five of them may be slow
-    and take 5 s, or be poisonous: they fail five times, about a second apart, and go to a
-    dead-letter topic. Each worker does one job at a time; it is a `Service` that keeps the order of
-    its partitions, or a `ShareService`. A wait lasts from the write of an ordinary job until its
-    handler begins."""
+    """400 jobs of 100 ms each arrive within 20 s, spread randomly over four partitions.
+
+    In the case "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail
+    five times, about a second apart, and then go to a dead-letter topic. Each worker runs one job
+    at a time. A worker in the consumer group is a `Service` that preserves the order of each
+    partition, and a worker in the queue is a `ShareService`. The waiting time runs from the write
+    of a normal job until its handler starts.
+    """
     # This logger would report every record that goes to the dead-letter topic.
     logger = logging.getLogger("minikafka_client.service")
     level = logger.level
@@ -146,61 +149,77 @@ def explain(waits: Table) -> Answer:
     )
     small_group, group, small_queue, queue = _SETUPS
     return Answer(
-        summary="""A queue when jobs are independent and uneven: with more workers than partitions,
-            a slow or poisonous job holds up almost no other. A consumer group when order
-            counts.""",
-        finding=f"""In a consumer group, five slow jobs keep {slow[small_group].late} others waiting
-            for more than a second. With twelve workers it is still {slow[group].late}, for eight of
-            them have no partition. A queue with twelve workers keeps {slow[queue].late} waiting;
-            with four it is no better than the group ({slow[small_queue].late}), because each
-            partition then has one reader, too. Five poisonous jobs hold up {poisonous[group].late}
-            others in the group while they are retried, and {poisonous[queue].late} in the
-            queue.""",
-        advice=f"""Take a share group (KIP-932) for independent jobs, with several workers for each
-            partition or several handlers in each worker. The price is order: the queue finished
-            {slow[queue].overtaken} jobs after later ones of their partition, the group
-            {slow[group].overtaken}. Where only the records of one key must stay in order, a
-            `Service` with `order="key"` passes slow jobs within a consumer group. For even jobs
-            either will do: with four workers, 99 % of them wait at most {even[small_group].p99_ms}
-            ms in the group and {even[small_queue].p99_ms} ms in the queue.""",
+        summary="""Use a queue when jobs are independent and vary in duration. If it has more
+            workers than partitions, a slow or failing job delays almost no other jobs. Use a
+            consumer group when order matters.""",
+        finding=f"""In a consumer group with four workers, five slow jobs delay
+            {slow[small_group].late} other jobs by more than a second. With twelve workers they
+            still delay {slow[group].late}, because eight of the workers have no partition. In a
+            queue with twelve workers, they delay {slow[queue].late} jobs. A queue with four workers
+            is no better than the group ({slow[small_queue].late} delayed jobs), because each
+            partition again has only one worker.
+
+            While five failing jobs are being retried, they delay {poisonous[group].late} other jobs
+            in the consumer group and {poisonous[queue].late} in the queue.""",
+        advice=f"""Use a share group (KIP-932) for independent jobs, with several workers per
+            partition or several handlers per worker. The drawback is that order is lost. The queue
+            finished {slow[queue].overtaken} jobs after later jobs from the same partition, compared
+            with {slow[group].overtaken} for the consumer group. If only records with the same key
+            must stay in order, a `Service` with `order="key"` lets other keys overtake a slow job
+            within a consumer group.
+
+            If all jobs take the same time, either kind of group works well. With four workers, 99%
+            of the jobs wait at most {even[small_group].p99_ms} ms in the consumer group and
+            {even[small_queue].p99_ms} ms in the queue.""",
         charts=[
             Bars("Jobs that wait more than a second", waits, "load", "late", "setup"),
-            Bars("The 99th percentile of the wait", waits, "load", "p99_ms", "setup"),
+            Bars("99th percentile of the waiting time", waits, "load", "p99_ms", "setup"),
         ],
         claims=[
             Claim(
-                "Workers beyond the partitions do not help a group (share of late jobs)",
+                "Extra workers do not help a consumer group (delayed jobs, ratio of 12 to 4 "
+                "workers)",
                 ratio(slow[group].late, slow[small_group].late),
                 at_least=0.9,
             ),
             Claim(
-                "They let a queue pass slow jobs (share of the group's late jobs)",
+                "With 12 workers, slow jobs delay few others in a queue (ratio to the group)",
                 ratio(slow[queue].late, slow[group].late),
                 at_most=0.1,
             ),
             Claim(
-                "With one worker for each partition it does not (the same share)",
+                "With one worker per partition, a queue is no better (ratio to the group)",
                 ratio(slow[small_queue].late, slow[small_group].late),
                 at_least=0.8,
             ),
             Claim(
-                "A queue passes poisonous jobs (the same share)",
+                "Failing jobs delay few others in a queue (ratio to the group)",
                 ratio(poisonous[queue].late, poisonous[group].late),
                 at_most=0.1,
             ),
-            Claim("A group keeps the order (jobs out of it)", slow[group].overtaken, at_most=0),
-            Claim("A queue does not", slow[queue].overtaken, at_least=1),
+            Claim(
+                "A consumer group preserves order (jobs finished out of order)",
+                slow[group].overtaken,
+                at_most=0,
+            ),
+            Claim(
+                "A queue does not preserve order (jobs finished out of order)",
+                slow[queue].overtaken,
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="queue-or-group",
-    question="When is a queue better than a consumer group?",
-    expectation="""A consumer group works through each partition in order, so one slow or failing
-        record should hold up all behind it. A queue should let other workers pass it.""",
+    question="When is a queue (share group) better than a consumer group?",
+    expectation="""A consumer group processes each partition in order, so one slow or failing record
+        should delay all records behind it. A queue should let other workers process those records
+        in the meantime.""",
     measurements=(waits,),
     explain=explain,
     quick_s=15,
     full_s=15,
+    labels={_EVEN: "all equal", _POISONOUS: "some failing", "group": "consumer group"},
 )

@@ -58,12 +58,16 @@ _TROUBLES: Final = {
 }
 
 
-@measurement(Venue.SIMULATION, {"trouble": "trouble", "setup": "setup", **DISRUPTION})
+@measurement(Venue.SIMULATION, {"trouble": "disruption", "setup": "setup", **DISRUPTION})
 def troubles(options: Options) -> Iterator[Row]:
-    """Six members share 42 partitions and need 1 s to give partitions up. Rolling restart: each in
-    turn is away for 8 s. Slow member: one needs 20 s instead, and a seventh joins. Flapping member:
-    one freezes three times for 15 s. Crash: one is killed for good. Eager is the range assignor;
-    the session timeout is 45 s unless stated."""
+    """Six members share 42 partitions, and each needs 1 s to give up revoked partitions.
+
+    In the rolling restart, each member in turn is down for 8 s. In the case "slow member", a
+    seventh member joins while one member needs 20 s to give up its partitions. In the case
+    "flapping member", one member pauses three times for 15 s. In the case "crash", one member is
+    killed and does not return. The eager setup uses the range assignor. The session timeout is 45 s
+    unless the table says otherwise.
+    """
     for trouble, setup in product(_TROUBLES, _SETUPS):
         yield {"trouble": trouble, "setup": setup, **simulate(_disturb, trouble, setup)}
 
@@ -86,22 +90,25 @@ def explain(troubles: Table) -> Answer:
         return Bars(trouble.capitalize(), troubles.where(trouble=trouble), "setup", column)
 
     return Answer(
-        summary="""Static members restart without a rebalance, and a long session timeout rides out
-            pauses. Cooperative rebalancing and KIP-848 make the remaining ones cheap.""",
+        summary="""Static members can restart without a rebalance, and a long session timeout
+            tolerates pauses. Cooperative rebalancing and KIP-848 make the remaining rebalances
+            cheap.""",
         finding=f"""A rolling restart moves {restart["eager"].moved} partitions in an eager group,
-            {restart[usual].moved} in a cooperative one and {restart[static].moved} with static
-            members. One slow member holds up a whole eager group: summed over the partitions,
-            processing stops for {slow["eager"].idle_s} s,
-            against {slow[usual].idle_s} s (cooperative) and
-            {slow["KIP-848"].idle_s} s (KIP-848). A member that keeps freezing moves
-            {flapping[short].moved} partitions with a session timeout of 10 s, and
-            {flapping[usual].moved} with 45 s.""",
-        advice=f"""Use KIP-848 or cooperative-sticky, and set `group.instance.id` (KIP-345) where
-            moving a partition means rebuilding state. Keep the session timeout above your longest
-            restart or pause. Avoiding a rebalance always means waiting for the absent member: the
-            static restart still leaves partitions unserved for {restart[static].idle_s} s in total,
-            and a real crash costs {crash[usual].idle_s} s with the long timeout instead of
-            {crash[short].idle_s} s with the short one.""",
+            {restart[usual].moved} in a cooperative group, and {restart[static].moved} with static
+            members. One slow member blocks a whole eager group: processing stops for
+            {slow["eager"].idle_s} s, summed over all partitions. That sum is {slow[usual].idle_s} s
+            in a cooperative group and {slow["KIP-848"].idle_s} s with KIP-848. A member that pauses
+            repeatedly causes {flapping[short].moved} partition moves with a session timeout of 10
+            s, and {flapping[usual].moved} with 45 s.""",
+        advice=f"""Use KIP-848 or cooperative-sticky. Set `group.instance.id` (KIP-345) if moving a
+            partition means rebuilding state. Keep the session timeout above your longest restart or
+            pause.
+
+            Avoiding a rebalance always means waiting for the absent member. Even with static
+            members, the rolling restart leaves partitions without a consumer for
+            {restart[static].idle_s} s in total. After a real crash, that total is
+            {crash[usual].idle_s} s with the long session timeout and {crash[short].idle_s} s with
+            the short timeout.""",
         charts=[
             chart("rolling restart", "moved"),
             chart("slow member", "idle_s"),
@@ -110,19 +117,27 @@ def explain(troubles: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Static members restart without moving partitions",
+                "Static members restart without moving partitions (partitions moved)",
                 restart[static].moved + restart["KIP-848, static"].moved,
                 at_most=0,
             ),
             Claim(
-                "A slow member hurts an eager group more (factor)",
+                "A slow member pauses an eager group for longer than an incremental group (ratio)",
                 ratio(slow["eager"].idle_s, max(slow[usual].idle_s, slow["KIP-848"].idle_s)),
                 at_least=3,
             ),
-            Claim("A long session rides out pauses (moved)", flapping[usual].moved, at_most=0),
-            Claim("A short one does not (moved)", flapping[short].moved, at_least=1),
             Claim(
-                "A long one makes a crash cost more (factor)",
+                "A session timeout of 45 s tolerates the pauses (partitions moved)",
+                flapping[usual].moved,
+                at_most=0,
+            ),
+            Claim(
+                "A session timeout of 10 s does not tolerate the pauses (partitions moved)",
+                flapping[short].moved,
+                at_least=1,
+            ),
+            Claim(
+                "A long session timeout prolongs the outage after a crash (ratio)",
                 ratio(crash[usual].idle_s, crash[short].idle_s),
                 at_least=2,
             ),
@@ -133,8 +148,9 @@ def explain(troubles: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="rebalances",
     question="How do I avoid rebalances?",
-    expectation="""Static membership should help with restarts, incremental protocols with slow
-        members, and the session timeout should trade false alarms against slow detection.""",
+    expectation="""Static membership should help with restarts, and incremental protocols should
+        help with slow members. A longer session timeout should cause fewer false alarms but detect
+        crashes later.""",
     measurements=(troubles,),
     explain=explain,
     quick_s=8,

@@ -30,14 +30,20 @@ _COORDINATOR: Final = "coordinator"
 
 @measurement(Venue.SIMULATION, TRANSCRIPT)
 def classic(options: Options) -> Iterator[Row]:
-    """Member A has four partitions, and B joins: classic protocol, range assignor. Heartbeats
-    without news are left out."""
+    """Member A owns four partitions, and member B joins the group.
+
+    The group uses the classic protocol and the range assignor. Heartbeats that carry no new
+    information are omitted.
+    """
     yield from simulate(_join, PROTOCOLS["range"])
 
 
 @measurement(Venue.SIMULATION, TRANSCRIPT)
 def modern(options: Options) -> Iterator[Row]:
-    """The same with KIP-848, where every message is a ConsumerGroupHeartbeat or its response."""
+    """The same change happens in a KIP-848 group.
+
+    Every message is a ConsumerGroupHeartbeat request or response.
+    """
     yield from simulate(_join, PROTOCOLS["KIP-848"])
 
 
@@ -107,31 +113,36 @@ def explain(classic: Table, modern: Table) -> Answer:
     steps = [(row["sender"], row["receiver"]) for row in modern.rows if "," in str(row["message"])]
     handover = [(_COORDINATOR, "A"), ("A", _COORDINATOR), (_COORDINATOR, "B")]
     return Answer(
-        summary="""So that applications could bring their own strategy without a broker upgrade.
-            The price is a barrier for the whole group, which KIP-848 removes by assigning on the
-            broker.""",
-        finding=f"""In the classic protocol the coordinator waits until all {len(joiners)} members
-            have joined, hands their subscriptions to one of them, and passes that member's plan on
-            as bytes that it need not understand. This took {classic.largest("ms")} ms, mostly
-            until A's next heartbeat. With KIP-848 the coordinator has the plan. It tells A what to
-            keep, waits for A's confirmation, and only then gives the rest to B. This took
-            {modern.largest("ms")} ms, again spent waiting for heartbeats, but A never gave up the
-            partitions that it keeps.""",
+        summary="""The classic protocol lets applications use their own assignment strategy without
+            a broker upgrade. The drawback is that every rebalance must wait for the whole group.
+            KIP-848 removes that wait by computing the assignment on the broker.""",
+        finding=f"""In the classic protocol, the coordinator waits until all {len(joiners)} members
+            have joined. It sends their subscriptions to one member, the group leader, and forwards
+            that member's assignment as bytes that it does not need to understand. This rebalance
+            took {classic.largest("ms")} ms, most of it waiting for A's next heartbeat.
+
+            With KIP-848, the coordinator computes the assignment. It tells A which partitions to
+            keep, waits for A's confirmation, and only then assigns the other partitions to B. This
+            rebalance took {modern.largest("ms")} ms, again mostly waiting for heartbeats, but A
+            never gave up the partitions that it kept.""",
         advice="""Opaque assignments let consumers, Kafka Connect and Kafka Streams share one
-            protocol. But a coordinator that does not know the plan cannot tell who is affected, so
-            everyone must rejoin, and every client library needs its own assignors. KIP-848 trades
-            that freedom for thin clients and incremental changes: members pick one of the broker's
-            assignors with `group.remote.assignor`. Stay with the classic protocol if you need an
-            assignor in the client.""",
+            protocol. However, a coordinator that cannot read the assignment does not know which
+            members a change affects, so all members must rejoin. Every client library must also
+            implement the assignors itself. KIP-848 gives up that flexibility in exchange for
+            simpler clients and incremental changes. Members select one of the broker's assignors
+            with `group.remote.assignor`. Stay with the classic protocol if you need a client-side
+            assignor.""",
         charts=[
-            Messages("Classic: a member makes the plan", classic),
-            Messages("KIP-848: the coordinator makes it", modern),
+            Messages("Classic protocol: a member computes the assignment", classic),
+            Messages("KIP-848: the coordinator computes the assignment", modern),
         ],
         claims=[
-            Claim("Classic: one member sends the plan", len(plans) == 1),
-            Claim("Classic: every member must rejoin", len(joiners) == 2),
             Claim(
-                "KIP-848: B gets partitions after A has released them",
+                "In the classic protocol, exactly one member sends the assignment", len(plans) == 1
+            ),
+            Claim("In the classic protocol, every member must rejoin", len(joiners) == 2),
+            Claim(
+                "With KIP-848, B receives partitions only after A has released them",
                 list(dict.fromkeys(steps))[:3] == handover,
             ),
         ],
@@ -140,10 +151,20 @@ def explain(classic: Table, modern: Table) -> Answer:
 
 EXPERIMENT: Final = Experiment(
     name="who-assigns",
-    question="Why does a member assign the partitions, and not the coordinator?",
-    expectation="The plan should go to the coordinator in one protocol, and from it in the other.",
+    question="Why does a group member assign the partitions instead of the coordinator?",
+    expectation="""In the classic protocol, a member should send the assignment to the coordinator.
+        With KIP-848, the coordinator should send it to the members.""",
     measurements=(classic, modern),
     explain=explain,
     quick_s=1,
     full_s=1,
+    labels={
+        "rejoin": "REBALANCE_IN_PROGRESS",
+        "you follow": "joined as follower",
+        "you lead": "joined as leader of",
+        "SyncGroup with plan": "SyncGroup with assignment",
+        "I subscribe": "join and subscribe",
+        "I own": "owned partitions",
+        "you get": "assigned partitions",
+    },
 )

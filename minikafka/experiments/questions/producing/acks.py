@@ -27,9 +27,12 @@ _CUT_OFF: Final = "cut off"
 
 @measurement(Venue.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
 async def speed(options: Options) -> AsyncIterator[Row]:
-    """One partition with three replicas (fewer on a smaller cluster). Throughput is of 1 KiB
-    records, until consumers can read the last one. Latency is of one record at a time; with acks=0
-    it ends at the producer's socket."""
+    """A producer writes to one partition with three replicas, or fewer on a smaller cluster.
+
+    Throughput is measured with 1 KiB records, until consumers can read the last record. Latency is
+    measured with one record at a time. With acks=0, the latency ends when the record is written to
+    the producer's socket.
+    """
     values = random_values(1_000, 1_024)
     async with open_target(options, brokers=3) as target:
         replicas = min(3, len(target.broker_ids))
@@ -50,10 +53,13 @@ async def speed(options: Options) -> AsyncIterator[Row]:
     },
 )
 def loss(options: Options) -> Iterator[Row]:
-    """Three producers write 100 records a second each until after the leader has been killed for
-    good; then the log is read. The followers are either in sync over links of 50 ms, or cut off
-    from the leader for its last 4 s. `replica.lag.time.max.ms` is 1,000, and unclean election is
-    on, since the partition could otherwise stay offline."""
+    """Three producers each write 100 records a second while the leader is killed.
+
+    The leader is not restarted, and the log is read afterwards. The followers are either in sync
+    over links with a latency of 50 ms, or cut off from the leader for the last 4 s before the kill.
+    `replica.lag.time.max.ms` is 1,000. Unclean leader election is enabled, because the partition
+    could otherwise stay offline.
+    """
     for followers, min_isr in product((_IN_SYNC, _CUT_OFF), (1, 2)):
         settings = {"replica.lag.time.max.ms": "1000"}
         yield from simulate(_kill_leader, followers, min_isr, topology="1+3", settings=settings)
@@ -95,48 +101,62 @@ def explain(speed: Table, loss: Table) -> Answer:
     alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))
     unguarded = loss.row(_CUT_OFF, "1", 2).lost
     return Answer(
-        summary="""Only `acks=all` together with `min.insync.replicas=2` is sure to lose nothing
-            when the leader dies. The price is a round trip to the followers.""",
-        finding=f"""With healthy followers, killing the leader loses {lost["0"]} records at acks=0,
-            {lost["1"]} at acks=1 and {lost["all"]} at acks=all. But "all" means all replicas that
-            are in sync, and that can be the leader alone. With the followers cut off, acks=all
-            loses {alone} records at `min.insync.replicas=1` and {guarded} at 2, where the
-            producer gets errors and retries until there is a new leader. The minimum does
-            not protect acks=1, which still loses {unguarded}. An acknowledgement takes
-            {one.p50_ms} ms at acks=1 and {everyone.p50_ms} ms at acks=all; throughput is
-            {one.mb_s} and {everyone.mb_s} MB/s.""",
-        advice="""Use acks=all, three replicas and `min.insync.replicas=2` for anything that you
-            cannot send again. The minimum is not a quorum size: the leader waits for every in-sync
-            replica either way, and the minimum only makes it refuse writes when too few are left.
-            Weaker acks do not get records to consumers sooner, because consumers only see what has
-            been replicated.""",
+        summary="""Only `acks=all` together with `min.insync.replicas=2` guarantees that no
+            acknowledged record is lost when the leader fails. The cost is one round trip to the
+            followers.""",
+        finding=f"""With healthy followers, killing the leader loses {lost["0"]} records with
+            acks=0, {lost["1"]} with acks=1, and {lost["all"]} with acks=all. However, "all" means
+            all in-sync replicas, which can be the leader alone. When the followers are cut off from
+            the leader, acks=all loses {alone} records with `min.insync.replicas=1`. It loses
+            {guarded} with `min.insync.replicas=2`, because the producer receives errors and retries
+            until there is a new leader. That setting does not protect a producer with acks=1, which
+            still loses {unguarded} records.
+
+            An acknowledgement takes {one.p50_ms} ms with acks=1 and {everyone.p50_ms} ms with
+            acks=all. Throughput is {one.mb_s} MB/s with acks=1 and {everyone.mb_s} MB/s with
+            acks=all.""",
+        advice="""Use acks=all, three replicas and `min.insync.replicas=2` for any data that you
+            cannot send again. `min.insync.replicas` is not a quorum size. The leader always waits
+            for every in-sync replica, and the setting only makes it reject writes when too few
+            replicas are in sync. Weaker acks do not deliver records to consumers any sooner,
+            because consumers see only replicated records.""",
         charts=[
             Bars(
-                "Leader killed, followers cut off before",
+                "Records lost when the leader is killed while its followers are cut off",
                 loss.where(followers=_CUT_OFF),
                 "acks",
                 "lost",
                 "min_isr",
             ),
             Bars(
-                "Leader killed, followers in sync",
+                "Records lost when the leader is killed while its followers are in sync",
                 loss.where(followers=_IN_SYNC),
                 "acks",
                 "lost",
                 "min_isr",
             ),
-            Bars("The wait for an acknowledgement", speed, "acks", "p50_ms", "min_isr"),
+            Bars("Acknowledgement latency", speed, "acks", "p50_ms", "min_isr"),
         ],
         claims=[
             Claim(
-                "acks=all with a minimum of 2 loses no records", lost["all"] + guarded, at_most=0
-            ),
-            Claim("acks=all with a minimum of 1 loses records", alone, at_least=1),
-            Claim(
-                "acks=0 and acks=1 lose records", min(lost["0"], lost["1"], unguarded), at_least=1
+                "acks=all with a minimum ISR of 2 loses no records (records lost)",
+                lost["all"] + guarded,
+                at_most=0,
             ),
             Claim(
-                "acks=all waits longer (factor)", ratio(everyone.p50_ms, one.p50_ms), at_least=1.1
+                "acks=all with a minimum ISR of 1 can lose records (records lost)",
+                alone,
+                at_least=1,
+            ),
+            Claim(
+                "acks=0 and acks=1 lose records (fewest records lost)",
+                min(lost["0"], lost["1"], unguarded),
+                at_least=1,
+            ),
+            Claim(
+                "acks=all has a higher latency than acks=1 (ratio)",
+                ratio(everyone.p50_ms, one.p50_ms),
+                at_least=1.1,
             ),
         ],
     )
@@ -144,8 +164,9 @@ def explain(speed: Table, loss: Table) -> Answer:
 
 EXPERIMENT: Final = Experiment(
     name="acks",
-    question="What do `acks` and `min.insync.replicas` cost, and what is lost without them?",
-    expectation="acks=0 and acks=1 should be faster, and lose what the followers have not fetched.",
+    question="How do `acks` and `min.insync.replicas` affect speed and data loss?",
+    expectation="""acks=0 and acks=1 should be faster than acks=all, but should lose the records
+        that the followers have not fetched yet.""",
     measurements=(speed, loss),
     explain=explain,
     quick_s=14,

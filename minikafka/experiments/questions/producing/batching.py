@@ -33,8 +33,11 @@ _HUGE_BATCH: Final = 1_000_000
     },
 )
 async def sensors(options: Options) -> AsyncIterator[Row]:
-    """10,000 readings of 20 bytes a second go to one partition, handed to the producer about once
-    a millisecond. Latency is from `send` to the acknowledgement."""
+    """A producer writes 10,000 sensor readings of 20 bytes a second to one partition.
+
+    The application passes readings to the producer about once per millisecond. Latency is the time
+    from `send` to the acknowledgement.
+    """
     async with open_target(options) as target, target.topic() as topic:
         for linger, batch in product((0, 5, 20, 100), (_DEFAULT_BATCH, _HUGE_BATCH)):
             figures = await produce_at_rate(
@@ -51,8 +54,10 @@ async def sensors(options: Options) -> AsyncIterator[Row]:
 
 @measurement(Venue.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **BROKER_CPU}, noisy=True)
 async def bulk(options: Options) -> AsyncIterator[Row]:
-    """Log records of 10 KiB go to one partition, uncompressed, as fast as one producer can. The
-    last batch is flushed."""
+    """One producer writes uncompressed 10 KiB records to one partition as fast as it can.
+
+    The last batch is flushed without waiting for `linger.ms`.
+    """
     values = random_values(100, 10_240)
     async with open_target(options) as target:
         for linger, batch in product((0, 100), (_DEFAULT_BATCH, 65_536, 262_144, _HUGE_BATCH)):
@@ -72,41 +77,71 @@ def explain(sensors: Table, bulk: Table) -> Answer:
     small_s, large_s, huge_s = (1 / each.mb_s for each in (small, large, huge))
     faster = ratio(small_s - large_s, small_s - min(large_s, huge_s))
     return Answer(
-        summary="""Small records gain from `linger.ms` up to 5–20 ms; waiting 100 ms adds little but
-            latency. Bulk data gains from `batch.size`, most of it by 256 KiB.""",
-        finding=f"""The sensors cause {none.requests_s} requests a second without lingering,
-            {five.requests_s} with 5 ms and {twenty.requests_s} with 20 ms. With 100 ms and
-            1,000,000 bytes it is {extreme.requests_s}, and the median record waits
-            {extreme.p50_ms} ms instead of {none.p50_ms}. Such a batch never fills: 100 ms of
-            readings are {ratio(extreme.wire_bytes * 1_000, 1_024)} KiB. The log records reach
-            {small.mb_s} MB/s with 16 KiB batches, which hold just one of them, {large.mb_s} MB/s
-            with 256 KiB and {huge.mb_s} MB/s with 1,000,000 bytes. Adding 100 ms of lingering
-            gives {lingering.mb_s} MB/s.""",
-        advice="""A batch leaves when it is full or when `linger.ms` is over, so only one of the
-            two settings matters at a time. Multiply the bytes per second of one partition by the
-            delay that you can afford. If that is less than `batch.size`, tune `linger.ms`;
-            otherwise tune `batch.size`, and keep it below the topic's `max.message.bytes`. Over a
-            real network a request takes longer, and large batches keep paying for longer.""",
+        summary="""Small records benefit from a `linger.ms` of up to 5–20 ms. Waiting 100 ms adds
+            latency and saves little more. Bulk writes benefit from a larger `batch.size`, and 256
+            KiB gives most of that benefit.""",
+        finding=f"""A stream of small sensor readings causes {none.requests_s} requests a second
+            with `linger.ms=0`, {five.requests_s} with 5 ms, and {twenty.requests_s} with 20 ms.
+            With 100 ms and a batch size of 1,000,000 bytes, it causes {extreme.requests_s} requests
+            a second, but the median latency is {extreme.p50_ms} ms instead of {none.p50_ms} ms. A
+            batch of that size never fills, because 100 ms of readings take only
+            {ratio(extreme.wire_bytes * 1_000, 1_024)} KiB.
+
+            Bulk writes of 10 KiB records reach {small.mb_s} MB/s with 16 KiB batches, which hold
+            only one record each. They reach {large.mb_s} MB/s with 256 KiB batches and {huge.mb_s}
+            MB/s with 1,000,000 bytes. With that largest size and `linger.ms=100`, they reach
+            {lingering.mb_s} MB/s.""",
+        advice="""The producer sends a batch when it is full or when `linger.ms` has passed, so only
+            one of the two settings matters at a time. Multiply the bytes per second of one
+            partition by the delay that you can accept. If the result is less than `batch.size`,
+            tune `linger.ms`. Otherwise tune `batch.size`, and keep it below the topic's
+            `max.message.bytes`. Requests take longer over a real network, so even larger batches
+            are useful there.""",
         charts=[
-            Bars("Sensors: requests saved by lingering", sensors, "linger", "requests_s", "batch"),
-            Bars("Sensors: the price in latency", sensors, "linger", "p50_ms", "batch"),
-            Lines("Bulk: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True),
+            Bars(
+                "Small records: request rate by linger.ms", sensors, "linger", "requests_s", "batch"
+            ),
+            Bars("Small records: latency by linger.ms", sensors, "linger", "p50_ms", "batch"),
+            Lines(
+                "Bulk writes: throughput by batch size", bulk, "batch", "mb_s", "linger", log_x=True
+            ),
         ],
         claims=[
-            Claim("20 ms save most of the requests that 100 ms save (share)", saved, at_least=0.8),
-            Claim("100 ms delay the median record (ms)", extreme.p50_ms - none.p50_ms, at_least=30),
-            Claim("256 KiB beat 16 KiB (factor)", ratio(large.mb_s, small.mb_s), at_least=1.3),
-            Claim("256 KiB save most of the time that can be saved (share)", faster, at_least=0.8),
-            Claim("Bulk ignores lingering (factor)", ratio(lingering.mb_s, huge.mb_s), 0.6, 1.5),
+            Claim(
+                "A linger of 20 ms saves most of the requests that 100 ms saves (fraction)",
+                saved,
+                at_least=0.8,
+            ),
+            Claim(
+                "A linger of 100 ms raises the median latency (ms)",
+                extreme.p50_ms - none.p50_ms,
+                at_least=30,
+            ),
+            Claim(
+                "256 KiB batches are faster than 16 KiB batches (throughput ratio)",
+                ratio(large.mb_s, small.mb_s),
+                at_least=1.3,
+            ),
+            Claim(
+                "256 KiB batches save most of the time that larger batches can save (fraction)",
+                faster,
+                at_least=0.8,
+            ),
+            Claim(
+                "`linger.ms` has little effect on bulk writes (throughput ratio)",
+                ratio(lingering.mb_s, huge.mb_s),
+                0.6,
+                1.5,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="batching",
-    question="Where does the gain of `linger.ms` and `batch.size` stop?",
-    expectation="""Every request has a fixed cost, so larger batches should help until that cost
-        is small beside the cost of the bytes.""",
+    question="How far is it worth raising `linger.ms` and `batch.size`?",
+    expectation="""Every request has a fixed cost, so larger batches should help until that cost is
+        small compared with the cost of transferring the data.""",
     measurements=(sensors, bulk),
     explain=explain,
     quick_s=15,

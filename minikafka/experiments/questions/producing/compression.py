@@ -38,9 +38,12 @@ _AT_BROKER: Final = "zstd at broker"
     noisy=True,
 )
 async def codecs(options: Options) -> AsyncIterator[Row]:
-    """Synthetic records of about 200 bytes are written in 64 KiB batches and read again. The ratio
-    compares the size of the log with that of the uncompressed one. MB and GB count uncompressed
-    values. "At broker" is an uncompressed producer and a topic with `compression.type=zstd`."""
+    """Synthetic records of about 200 bytes are written in 64 KiB batches and read back.
+
+    The compression ratio is the size of the uncompressed log divided by the size of the compressed
+    log. MB and GB refer to the uncompressed values. In the rows "zstd at broker", the producer does
+    not compress and the topic has `compression.type=zstd`.
+    """
     async with open_target(options) as target:
         for data, make in _DATA.items():
             values, sizes = make(5_000), {}
@@ -69,43 +72,52 @@ def explain(codecs: Table) -> Answer:
     json = codecs.where(data="JSON")
     at_producer = Table(codecs.columns, [row for row in codecs.rows if row["codec"] in _CODECS[1:]])
     return Answer(
-        summary="""zstd shrinks text about as well as gzip for less CPU, and lz4 is cheaper still.
-            Compress at the producer, and not at all if the data is random.""",
-        finding=f"""zstd shrinks log lines by a factor of {codecs.row("log lines", "zstd").ratio}
-            and JSON by {zstd.ratio}, where gzip reaches {gzip.ratio} and lz4 {lz4.ratio}. On random
-            bytes the best factor is {noise}. A GB of JSON costs the producer {none.client_cpu}
-            CPU-seconds uncompressed, {lz4.client_cpu} with lz4, {zstd.client_cpu} with zstd and
-            {gzip.client_cpu} with gzip. The consumer needs {none.read_cpu} uncompressed and
-            {zstd.read_cpu} with zstd. The broker needs {none.broker_cpu} and {zstd.broker_cpu}, but
-            {late.broker_cpu} if it has to compress the batches itself.""",
-        advice="""Take zstd where network or disk is scarce, lz4 where the producer's CPU is, and
-            leave the topic's `compression.type` at `producer`. A batch is compressed once, then
-            stored, replicated and fetched as it is. Compression raises throughput only when the
-            network or the disk is the limit, which they rarely are on one machine. minikafka
-            checks each record of an uncompressed batch, but only the checksum and header of a
-            compressed one. Apache Kafka opens both, so expect more broker CPU there.""",
+        summary="""zstd compresses text about as well as gzip and uses less CPU. lz4 uses even less
+            CPU. Compress in the producer, and do not compress random data.""",
+        finding=f"""zstd compresses log lines by a factor of
+            {codecs.row("log lines", "zstd").ratio}. It compresses JSON by a factor of {zstd.ratio},
+            compared with {gzip.ratio} for gzip and {lz4.ratio} for lz4. On random bytes, the best
+            factor of any codec is {noise}.
+
+            For one GB of JSON, the producer spends {none.client_cpu} CPU-seconds without
+            compression, {lz4.client_cpu} with lz4, {zstd.client_cpu} with zstd, and
+            {gzip.client_cpu} with gzip. The consumer spends {none.read_cpu} without compression and
+            {zstd.read_cpu} with zstd. The broker spends {none.broker_cpu} without compression and
+            {zstd.broker_cpu} with zstd, but {late.broker_cpu} if it has to compress the batches
+            itself.""",
+        advice="""Use zstd if network bandwidth or disk space is scarce, and lz4 if the producer's
+            CPU is scarce. Leave the topic's `compression.type` set to `producer`. A batch is then
+            compressed once, and is stored, replicated and fetched unchanged. Compression raises
+            throughput only if the network or the disk is the bottleneck, which is rare on a single
+            machine.
+
+            minikafka validates each record of an uncompressed batch, but only the checksum and
+            header of a compressed batch. Apache Kafka validates the records of both, so expect a
+            higher broker CPU cost there.""",
         charts=[
-            Bars("How much smaller the log gets", at_producer, "data", "ratio", "codec"),
-            Bars("JSON: what the producer pays", json, "codec", "client_cpu"),
-            Bars("JSON: what the broker pays", json, "codec", "broker_cpu"),
+            Bars("Compression ratio by kind of data", at_producer, "data", "ratio", "codec"),
+            Bars("Producer CPU for JSON", json, "codec", "client_cpu"),
+            Bars("Broker CPU for JSON", json, "codec", "broker_cpu"),
         ],
         claims=[
             Claim(
-                "zstd shrinks as well as gzip (factor)", ratio(zstd.ratio, gzip.ratio), at_least=0.9
+                "zstd compresses JSON about as well as gzip (zstd's ratio / gzip's ratio)",
+                ratio(zstd.ratio, gzip.ratio),
+                at_least=0.9,
             ),
             Claim(
-                "gzip costs more than zstd (factor)",
+                "gzip uses more producer CPU than zstd (ratio)",
                 ratio(gzip.client_cpu, zstd.client_cpu),
                 at_least=1.2,
             ),
             Claim(
-                "lz4 costs less than zstd (factor)",
+                "lz4 uses less producer CPU than zstd (ratio)",
                 ratio(lz4.client_cpu, zstd.client_cpu),
                 at_most=1,
             ),
-            Claim("Random bytes do not shrink (ratio)", noise, at_most=1.05),
+            Claim("Random bytes do not compress (best compression ratio)", noise, at_most=1.05),
             Claim(
-                "Compressing at the broker costs it more (factor)",
+                "Compressing on the broker uses more broker CPU than on the producer (ratio)",
                 ratio(late.broker_cpu, zstd.broker_cpu),
                 at_least=2,
             ),
@@ -115,8 +127,9 @@ def explain(codecs: Table) -> Answer:
 
 EXPERIMENT: Final = Experiment(
     name="compression",
-    question="Which compression pays, and who pays for it?",
-    expectation="The data should decide the ratio, the codec the cost; the producer should pay.",
+    question="Which compression codec should I use, and where does it cost CPU?",
+    expectation="""The compression ratio should depend mostly on the data, and the CPU cost mostly
+        on the codec. Most of that cost should fall on the producer.""",
     measurements=(codecs,),
     explain=explain,
     quick_s=10,

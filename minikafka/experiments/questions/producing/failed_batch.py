@@ -18,8 +18,11 @@ _ERRORS: Final = {"retriable": "NOT_ENOUGH_REPLICAS", "final": "INVALID_RECORD"}
 
 @measurement(Venue.SIMULATION, TRANSCRIPT)
 def transcript(options: Options) -> Iterator[Row]:
-    """A scripted idempotent producer sends batch A, then B and C together, then C again in a new
-    epoch. B is larger than the topic allows. The responses are the broker's."""
+    """A scripted idempotent producer sends batch A, and then batches B and C together.
+
+    B is larger than the topic allows. The producer finally resends C in a new epoch. The responses
+    come from a real broker.
+    """
     yield from simulate(_converse)
 
 
@@ -44,13 +47,16 @@ async def _converse(world: World) -> list[Row]:
     {
         "error": "error for B",
         "idempotence": "idempotence",
-        "log": "the log",
+        "log": "batches in the log",
         "failed": "reported as failed",
     },
 )
 async def outcomes(options: Options) -> AsyncIterator[Row]:
-    """The SDK sends batch A, then B to E together. The broker refuses B once, with
-    NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD (final)."""
+    """The SDK sends batch A, and then batches B to E together.
+
+    The broker rejects B once, with NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD
+    (non-retriable).
+    """
     async with Cluster() as kafka:
         for (kind, code), idempotence in product(_ERRORS.items(), ("on", "off")):
             topic = await kafka.aio.create_topic(f"{kind}-{idempotence}", 1)
@@ -72,33 +78,36 @@ def explain(transcript: Table, outcomes: Table) -> Answer:
     kept, swapped, gap = logs["retriable", "on"], logs["retriable", "off"], logs["final", "on"]
     refusals = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows
     return Answer(
-        summary="""With idempotence the broker refuses them too, and the producer sends them again
-            in order. If the failure is final, they are written without the failed batch.""",
-        finding=f"""After B has failed, the broker still expects B's sequence number and refuses C.
-            If B can be retried, the log ends up as {kept}; without idempotence nothing holds the
-            others back, and it is {swapped}. If B's error is final, its number will never be used.
-            The producer then starts a new epoch and numbers the rest from zero (KIP-360), and the
-            log is {gap}.""",
-        advice="""Idempotence (KIP-98) promises order and no duplicates, but not that there are no
-            gaps. By the time your code hears that B has failed, C may be in the log. If C makes no
-            sense without B, wait for B's acknowledgement before you send C, or put both into one
-            transaction.""",
-        charts=[Messages("B fails for good while C is in flight", transcript)],
+        summary="""With idempotence, the broker rejects the later batches too, and the producer
+            resends them in order. If the error is not retriable, the later batches are written
+            without the failed batch.""",
+        finding=f"""After batch B has failed, the broker still expects B's sequence number, so it
+            rejects batch C. If B can be retried, the log ends up as {kept}. Without idempotence,
+            the broker accepts the later batches immediately, and the log is {swapped}. If B's error
+            is not retriable, its sequence number will never be used. The producer then starts a new
+            epoch and renumbers the remaining batches from zero (KIP-360), and the log is {gap}.""",
+        advice="""Idempotence (KIP-98) guarantees order and prevents duplicates, but it does not
+            prevent gaps. By the time your code learns that B has failed, C may already be in the
+            log. If C depends on B, wait for B's acknowledgement before you send C, or send both in
+            one transaction.""",
+        charts=[Messages("B fails permanently while C is in flight", transcript)],
         claims=[
-            Claim("The broker refuses the batch behind a failed one", bool(refusals)),
-            Claim("A retry with idempotence keeps the order", kept == "A B C D E"),
-            Claim("A retry without it does not", swapped != "A B C D E"),
-            Claim("A final error leaves a gap", gap == "A C D E"),
+            Claim("The broker rejects the batch that follows a failed batch", bool(refusals)),
+            Claim("A retry with idempotence preserves the order", kept == "A B C D E"),
+            Claim("A retry without idempotence changes the order", swapped != "A B C D E"),
+            Claim("A non-retriable error leaves a gap in the log", gap == "A C D E"),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="failed-batch",
-    question="What becomes of the batches behind one that failed?",
-    expectation="They are already on the wire, so only the broker can keep them from overtaking.",
+    question="What happens to in-flight batches when an earlier batch fails?",
+    expectation="""The later batches have already been sent, so only the broker can stop them from
+        overtaking the failed batch.""",
     measurements=(transcript, outcomes),
     explain=explain,
     quick_s=1,
     full_s=1,
+    labels={"final": "non-retriable"},
 )

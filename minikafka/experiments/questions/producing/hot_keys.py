@@ -28,13 +28,16 @@ async def _partitions_of(target: Target, topic: str, keys: Sequence[bytes | None
         "keys": "keys",
         "partitions": "partitions",
         "busiest": "busiest partition (% of records)",
-        "skew": "busiest over average",
-        "run": "records in a row to one partition",
+        "skew": "busiest load / average load",
+        "run": "consecutive records per partition",
     },
 )
 async def skew(options: Options) -> AsyncIterator[Row]:
-    """30,000 records in 4 KiB batches have one of 2,000 keys, or none. The keys are equally
-    frequent, or follow Zipf's law: the k-th is 1/k as frequent as the first."""
+    """A producer writes 30,000 records in 4 KiB batches.
+
+    Each record has one of 2,000 keys, or no key. The keys are either equally frequent or follow
+    Zipf's law, in which the k-th key is 1/k as frequent as the first.
+    """
     random = Random(0)
     weights = [1 / rank for rank in range(1, len(_KEYS) + 1)]
     workloads: dict[str, Sequence[bytes | None]] = {
@@ -61,13 +64,15 @@ async def skew(options: Options) -> AsyncIterator[Row]:
     Venue.ANY_CLUSTER,
     {
         "growth": "partitions",
-        "moved": "keys in another partition (%)",
+        "moved": "keys moved (%)",
         "swapped": "keys read out of order (%)",
     },
 )
 async def growth(options: Options) -> AsyncIterator[Row]:
-    """Each of 2,000 keys is written once before and once after the topic gets more partitions.
-    Then one consumer reads the backlog, 4 KiB per partition and fetch."""
+    """Each of 2,000 keys is written once before and once after partitions are added to the topic.
+
+    One consumer then reads the backlog, fetching up to 4 KiB per partition at a time.
+    """
     async with open_target(options) as target:
         for count in (13, 18, 24):
             async with target.topic(12) as topic:
@@ -89,7 +94,7 @@ async def _first_partitions_read(target: Target, topic: str) -> list[int]:
             found.setdefault(record.key, record.partition)
             if len(found) == len(_KEYS):
                 return [found[key] for key in _KEYS]
-    raise ExperimentError(f"not all records of {topic} arrived")
+    raise ExperimentError(f"the consumer did not receive all records of topic {topic}")
 
 
 def _percent_different(one: Sequence[int], other: Sequence[int]) -> float:
@@ -101,39 +106,64 @@ def explain(skew: Table, growth: Table) -> Answer:
     hot, even, null = (skew.row(keys, 48) for keys in ("Zipf", "uniform", "null"))
     one_more, doubled = growth.row("12 to 13"), growth.row("12 to 24")
     return Answer(
-        summary="""A hot key stays on one partition however many there are, and adding partitions
-            moves other keys and breaks their order.""",
-        finding=f"""With equally frequent keys, the busiest of 48 partitions has {even.skew} times
-            the average load. With Zipf's law it has {hot.skew} times: {hot.busiest}% of all
-            records, after {skew.row("Zipf", 12).busiest}% with 12 partitions. Records without a key
-            stay with a partition for one batch ({null.run} records) and even out over time
-            ({null.skew} times). Growing from 12 to 13 partitions moves {one_more.moved}% of the
-            keys. Doubling moves {doubled.moved}%, and a consumer with a backlog then reads the
-            newer record first for {doubled.swapped}% of all keys.""",
-        advice="""The partition is murmur2(key) mod N, which spreads keys, not traffic. Choose the
-            finest key that still gives the order you need, such as the order instead of the
-            customer, or add a suffix to the few hot keys and give up their order. Old records do
-            not move when a topic grows. So create keyed topics with room to spare, or stop the
-            producers and let the consumers catch up before you add partitions.""",
+        summary="""All records of a hot key go to one partition, no matter how many partitions there
+            are. Adding partitions moves keys to other partitions and breaks the order of their
+            records.""",
+        finding=f"""With equally frequent keys, the busiest of 48 partitions gets {even.skew} times
+            the average load. With a Zipf distribution, it gets {hot.skew} times the average. That
+            is {hot.busiest}% of all records, compared with {skew.row("Zipf", 12).busiest}% for 12
+            partitions. Records without a key stay on one partition for one batch ({null.run}
+            records) and even out over time, with {null.skew} times the average load on the busiest
+            partition.
+
+            Growing the topic from 12 to 13 partitions moves {one_more.moved}% of the keys. Doubling
+            the partition count moves {doubled.moved}%. After the doubling, a consumer with a
+            backlog reads the newer record before the older record for {doubled.swapped}% of all
+            keys.""",
+        advice="""The producer chooses the partition as murmur2(key) mod N, which balances keys but
+            not traffic. Choose the most specific key that still gives you the ordering you need,
+            such as an order id instead of a customer id. Alternatively, add a suffix to the few hot
+            keys and give up their ordering.
+
+            Existing records do not move when a topic grows. Create keyed topics with spare
+            partitions, or stop the producers and let the consumers catch up before you add
+            partitions.""",
         charts=[
-            Bars("The load on the busiest partition", skew, "partitions", "busiest", "keys"),
+            Bars("Load on the busiest partition", skew, "partitions", "busiest", "keys"),
             Bars("Keys that move when a topic grows", growth, "growth", "moved"),
         ],
         claims=[
-            Claim("A hot key overloads one of 48 partitions (factor)", hot.skew, at_least=4),
-            Claim("Uniform and null keys spread (factor)", max(even.skew, null.skew), at_most=2.5),
-            Claim("Null keys stick to a partition (records)", null.run, at_least=10),
-            Claim("One more partition moves most keys (%)", one_more.moved, at_least=85),
-            Claim("Moved keys are read out of order (%)", doubled.swapped, at_least=1),
+            Claim(
+                "A hot key overloads one of 48 partitions (load / average load)",
+                hot.skew,
+                at_least=4,
+            ),
+            Claim(
+                "Uniform and null keys spread evenly (busiest load / average load)",
+                max(even.skew, null.skew),
+                at_most=2.5,
+            ),
+            Claim(
+                "Records with null keys stay on one partition for a while (consecutive records)",
+                null.run,
+                at_least=10,
+            ),
+            Claim("Adding one partition moves most keys (%)", one_more.moved, at_least=85),
+            Claim(
+                "After a topic grows, some keys are read out of order (%)",
+                doubled.swapped,
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="hot-keys",
-    question="What do hot keys do, and do more partitions help?",
-    expectation="""The busiest partition cannot have less than the most frequent key, here 12% of
-        the records. Going from N to N + 1 partitions should leave one key in N + 1 in place.""",
+    question="How do hot keys affect partitions, and does adding partitions help?",
+    expectation="""The busiest partition must receive at least the records of the most frequent key,
+        which are 12% of all records here. Growing a topic from N to N + 1 partitions should leave
+        only one in N + 1 keys on the same partition.""",
     measurements=(skew, growth),
     explain=explain,
     quick_s=5,

@@ -24,12 +24,15 @@ _KEYS: Final[Mapping[str, Callable[[int], bytes | None]]] = {
         "used": "partitions used",
         "per_batch": "records per batch",
         "stored": "bytes stored per record",
-        "compacted": "a compacted topic answers",
+        "compacted": "result on a compacted topic",
     },
 )
 async def keys(options: Options) -> AsyncIterator[Row]:
-    """2,000 records of 100 bytes go to 24 partitions, in bursts of 20 and batches of up to 4 KiB.
-    One more goes to a topic with `cleanup.policy=compact`."""
+    """A producer writes 2,000 records of 100 bytes to 24 partitions.
+
+    It sends bursts of 20 records, in batches of up to 4 KiB. It then writes one more record to a
+    topic with `cleanup.policy=compact`.
+    """
     async with open_target(options) as target:
         for name, key_of in _KEYS.items():
             async with target.topic(24) as topic, target.producer(batch_bytes=4_096) as producer:
@@ -65,38 +68,41 @@ def explain(keys: Table) -> Answer:
     null, empty, unique = map(keys.row, _KEYS)
     refusals = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
     return Answer(
-        summary="""The offset identifies a record; a key only asks for order or compaction. Without
-            one, the producer is free to fill its batches.""",
-        finding=f"""With null keys a batch holds {null.per_batch} records, and {null.used} of 24
-            partitions are used. A made-up unique key scatters each burst: {unique.per_batch}
-            records per batch, and {unique.stored} instead of {null.stored} bytes on disk for each.
-            An empty key is not a null key. It is hashed like any other, so all records go to
-            {empty.used} partition. A compacted topic refuses null keys.""",
-        advice="""Send a null key unless records must stay in order or replace each other. The
-            producer then sticks to one partition until it has a batch (KIP-480, KIP-794). Watch
-            for serializers that turn a missing key into an empty string or into "null": they
-            create a hot partition.""",
+        summary="""The offset identifies a record, so a key is needed only for ordering or
+            compaction. Without keys, the producer can choose partitions so that its batches fill
+            up.""",
+        finding=f"""With null keys, a batch holds {null.per_batch} records, and {null.used} of the
+            24 partitions are used. Unique keys scatter each burst over the partitions. A batch then
+            holds {unique.per_batch} records, and each record takes {unique.stored} bytes on disk
+            instead of {null.stored}. An empty key is not the same as a null key. It is hashed like
+            any other key, so all records go to {empty.used} partition. A compacted topic rejects
+            null keys.""",
+        advice="""Use a null key unless records must stay in order or replace each other. The
+            producer then sticks to one partition until it has filled a batch (KIP-480, KIP-794).
+            Watch out for serializers that turn a missing key into an empty string or into "null",
+            because they create a hot partition.""",
         charts=[
-            Bars("How full the batches get", keys, "key", "per_batch"),
-            Bars("How many of 24 partitions get records", keys, "key", "used"),
+            Bars("Records per batch by kind of key", keys, "key", "per_batch"),
+            Bars("Partitions used, out of 24", keys, "key", "used"),
         ],
         claims=[
             Claim(
-                "Null keys fill batches better (factor)",
+                "Null keys give larger batches than unique keys (ratio)",
                 ratio(null.per_batch, unique.per_batch),
                 at_least=4,
             ),
-            Claim("Null keys spread (partitions)", null.used, at_least=12),
-            Claim("Empty keys do not (partitions)", empty.used, 1, 1),
-            Claim("A compacted topic refuses a null key (refusals)", refusals, 1, 1),
+            Claim("Null keys spread over the partitions (partitions used)", null.used, at_least=12),
+            Claim("Empty keys all go to one partition (partitions used)", empty.used, 1, 1),
+            Claim("A compacted topic rejects a null key (rejections)", refusals, 1, 1),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="null-keys",
-    question="Why may a key be empty?",
-    expectation="A key dictates the partition, so needless keys should make batches smaller.",
+    question="Why is a record's key optional?",
+    expectation="""A key determines the partition, so unnecessary keys should make batches
+        smaller.""",
     measurements=(keys,),
     explain=explain,
     quick_s=1,

@@ -25,15 +25,18 @@ _BURST_RECORDS: Final = 150
     {
         **_SETTINGS,
         **THROUGHPUT,
-        "swaps": "records overtaken",
+        "swaps": "records out of order",
         "duplicates": "duplicate records",
         "missing": "missing records",
     },
 )
 async def retries(options: Options) -> AsyncIterator[Row]:
-    """Numbered records of 1 KiB go to one partition in 16 KiB batches, over a link with a round
-    trip of 10 ms. Throughput is measured without errors. Then, three times each, the broker refuses
-    a request with a retriable error, and loses the response to one that it has written."""
+    """A producer writes numbered 1 KiB records to one partition in 16 KiB batches.
+
+    The link has a round trip of 10 ms. Throughput is measured first, without errors. The broker
+    then rejects three requests with a retriable error, and drops the responses to three requests
+    that it has written.
+    """
     async with Cluster() as kafka:
         await kafka.aio.faults.slow(latency=0.005, peers="clients")
         for in_flight, idempotence in _CASES:
@@ -87,44 +90,74 @@ def explain(retries: Table) -> Answer:
     """Build the answer, which compares idempotence, one request in flight, and neither."""
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
-        summary="""Not with idempotence: it keeps order and removes duplicates at full speed.
-            `max.in.flight=1` keeps order too, but is slow and still writes duplicates.""",
-        finding=f"""Five requests in flight without idempotence reach {unsafe.mb_s} MB/s, and the
-            retries leave {unsafe.swaps} records out of order and {unsafe.duplicates} duplicates.
-            One request in flight has {serial.swaps} out of order, but {serial.duplicates}
-            duplicates, and reaches {serial.mb_s} MB/s. Five with idempotence reach {safe.mb_s}
-            MB/s with {safe.swaps} out of order and {safe.duplicates} duplicates.""",
-        advice="""Leave idempotence on and `max.in.flight.requests.per.connection` at 5. The advice
-            to use 1 is older than sequence numbers (KIP-98), with which the broker refuses a batch
-            that comes too early and recognizes one that comes twice. The guarantee covers the
-            retries of one producer to one partition. A record that your application sends again
-            is a new record.""",
+        summary="""An idempotent producer preserves order and avoids duplicates at full speed.
+            `max.in.flight=1` also preserves order, but it is slow and still writes duplicates.""",
+        finding=f"""With five requests in flight and no idempotence, the producer reaches
+            {unsafe.mb_s} MB/s. Its retries leave {unsafe.swaps} records out of order and
+            {unsafe.duplicates} duplicates. With one request in flight, it reaches {serial.mb_s}
+            MB/s, with {serial.swaps} records out of order and {serial.duplicates} duplicates. With
+            five requests in flight and idempotence, it reaches {safe.mb_s} MB/s, with {safe.swaps}
+            records out of order and {safe.duplicates} duplicates.""",
+        advice="""Leave idempotence enabled and `max.in.flight.requests.per.connection` at 5. The
+            advice to set it to 1 predates sequence numbers (KIP-98). With sequence numbers, the
+            broker rejects a batch that arrives too early and recognizes a batch that arrives twice.
+            The guarantee covers one producer's retries to one partition. If your application sends
+            a record again, the broker treats it as a new record.""",
         charts=[
             Bars(
-                "Throughput at a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"
+                "Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"
             ),
-            Bars("Out of order after retries", retries, "in_flight", "swaps", "idempotence"),
-            Bars("Written twice after retries", retries, "in_flight", "duplicates", "idempotence"),
+            Bars(
+                "Records out of order after retries", retries, "in_flight", "swaps", "idempotence"
+            ),
+            Bars(
+                "Duplicate records after retries", retries, "in_flight", "duplicates", "idempotence"
+            ),
         ],
         claims=[
             Claim(
-                "Idempotence has no swaps or duplicates", safe.swaps + safe.duplicates, at_most=0
+                "Idempotence prevents reordering and duplicates (affected records)",
+                safe.swaps + safe.duplicates,
+                at_most=0,
             ),
-            Claim("It keeps the speed (factor)", ratio(safe.mb_s, unsafe.mb_s), at_least=0.8),
-            Claim("Five in flight without it swap records", unsafe.swaps, at_least=1),
-            Claim("One in flight swaps no records", serial.swaps, at_most=0),
-            Claim("One in flight duplicates records", serial.duplicates, at_least=1),
-            Claim("Five are faster than one (factor)", ratio(safe.mb_s, serial.mb_s), at_least=2),
-            Claim("No setting loses records", retries.largest("missing"), at_most=0),
+            Claim(
+                "Idempotence keeps the throughput (ratio to no idempotence)",
+                ratio(safe.mb_s, unsafe.mb_s),
+                at_least=0.8,
+            ),
+            Claim(
+                "Five requests in flight without idempotence reorder records (records)",
+                unsafe.swaps,
+                at_least=1,
+            ),
+            Claim(
+                "One request in flight does not reorder records (records)", serial.swaps, at_most=0
+            ),
+            Claim(
+                "One request in flight without idempotence writes duplicates (records)",
+                serial.duplicates,
+                at_least=1,
+            ),
+            Claim(
+                "Five requests in flight are faster than one (throughput ratio)",
+                ratio(safe.mb_s, serial.mb_s),
+                at_least=2,
+            ),
+            Claim(
+                "No combination of settings loses records (records)",
+                retries.largest("missing"),
+                at_most=0,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="ordering",
-    question="Does order cost throughput?",
-    expectation="""One request at a time should allow one batch per round trip. With five, a
-        retried batch should fall behind the others unless the broker checks sequence numbers.""",
+    question="Does preserving order reduce throughput?",
+    expectation="""With one request in flight, the producer should send one batch per round trip.
+        With five, a retried batch should land behind later batches unless the broker checks
+        sequence numbers.""",
     measurements=(retries,),
     explain=explain,
     quick_s=6,
