@@ -193,13 +193,13 @@ def compare(
         # The everyday loads run without `machine_awake`. In production a broker also sleeps between
         # requests under such a load, so waking it is part of the cost.
         with_tls = [load for load in loads if load.name.startswith(everyday.TLS)]
-        of_loads, of_tls = ClusterComparison(*terms), TlsComparison(*terms)
-        of_loads.run([load for load in loads if load not in with_tls])
-        of_tls.run(with_tls)
-        of_scenarios = BrokerComparison(*terms)
+        load_comparison, tls_comparison = ClusterComparison(*terms), TlsComparison(*terms)
+        load_comparison.run([load for load in loads if load not in with_tls])
+        tls_comparison.run(with_tls)
+        scenario_comparison = BrokerComparison(*terms)
         with machine_awake():
-            of_scenarios.run(scenarios)
-    return of_loads.results | of_tls.results | of_scenarios.results
+            scenario_comparison.run(scenarios)
+    return load_comparison.results | tls_comparison.results | scenario_comparison.results
 
 
 def main() -> int:
@@ -216,11 +216,11 @@ def main() -> int:
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 65_536), hard))
     competing = contestants(options.subject, options.reference, options.baseline)
-    loads, left_out = runnable(loads)
+    loads, skipped = runnable(loads)
     if not loads and not scenarios:
-        sys.exit("\n".join(left_out))
-    for sentence in left_out:
-        print(sentence)
+        sys.exit("\n".join(skipped))
+    for message in skipped:
+        print(message)
     experiments = EXPERIMENTS if options.report and not options.only else ()
     announce(options, competing, loads, len(scenarios), experiments)
     other_load = OtherLoad()
@@ -233,7 +233,7 @@ def main() -> int:
         table = report.table(section.scenarios, results, names)
         print(f"\n{section.title}\n\n{table_markdown(table)}")
     path = report.write_json(measured, results, names)
-    notices = left_out + cold_notices(loads, results)
+    notices = skipped + cold_notices(loads, results)
     print("", *notices, report.closing_line(options.rounds, path), sep="\n", flush=True)
     if options.report:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])

@@ -18,11 +18,11 @@ from bench.frames import (
     Produce,
 )
 
-_PATIENCE_S = 60
+_TIMEOUT_S = 60
 _NO_ERROR = b"\0\0"
 
 
-class BrokerAnswer(Exception):
+class UnexpectedResponse(Exception):
     """A request failed or got an unexpected response, so the round must not be measured."""
 
 
@@ -32,9 +32,9 @@ def connect(host: str, port: int, *, receive_buffer_bytes: int | None = None) ->
     if receive_buffer_bytes is not None:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    patience = struct.pack("@ll", _PATIENCE_S, 0)
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, patience)
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, patience)
+    timeout = struct.pack("@ll", _TIMEOUT_S, 0)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, timeout)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, timeout)
     connection.connect((host, port))
     return connection
 
@@ -42,8 +42,8 @@ def connect(host: str, port: int, *, receive_buffer_bytes: int | None = None) ->
 def _send(connection: socket.socket, frames: list[bytes]) -> None:
     wanted = sum(map(len, frames))
     if (sent := connection.sendmsg(frames)) != wanted:
-        raise BrokerAnswer(
-            f"the broker accepted only {sent} of {wanted} bytes within {_PATIENCE_S} s"
+        raise UnexpectedResponse(
+            f"the broker accepted only {sent} of {wanted} bytes within {_TIMEOUT_S} s"
         )
 
 
@@ -52,7 +52,7 @@ def _receive(connection: socket.socket, into: memoryview) -> None:
     while filled < len(into):
         size = connection.recv_into(into[filled:], 0, socket.MSG_WAITALL)
         if size == 0:
-            raise BrokerAnswer("the broker closed the connection")
+            raise UnexpectedResponse("the broker closed the connection")
         filled += size
 
 
@@ -60,7 +60,7 @@ def produce_pipelined(
     connection: socket.socket, produce: Produce, count: int, in_flight: int
 ) -> None:
     """Send the Produce request `count` times, with at most `in_flight` requests outstanding."""
-    frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
+    frame, size, error_at = produce.frame, produce.response_bytes, produce.error_at
     buffer = bytearray(size * in_flight)
     view = memoryview(buffer)
     _send(connection, [frame] * min(in_flight, count))
@@ -69,7 +69,7 @@ def produce_pipelined(
     while answered < count:
         received = connection.recv_into(view[filled:])
         if received == 0:
-            raise BrokerAnswer("the broker closed the connection")
+            raise UnexpectedResponse("the broker closed the connection")
         filled += received
         whole = filled // size
         for start in range(0, whole * size, size):
@@ -87,7 +87,7 @@ def _check_produced(buffer: bytearray, start: int, size: int, error_at: int) -> 
     (announced,) = struct.unpack_from(">i", buffer, start)
     error = buffer[start + error_at : start + error_at + 2]
     if error != _NO_ERROR or announced != size - 4:
-        raise BrokerAnswer(
+        raise UnexpectedResponse(
             f"unexpected Produce response with error code {int.from_bytes(error, signed=True)} "
             f"and a size of {announced} bytes"
         )
@@ -95,9 +95,9 @@ def _check_produced(buffer: bytearray, start: int, size: int, error_at: int) -> 
 
 def produce_one_at_a_time(connection: socket.socket, produce: Produce, count: int) -> list[float]:
     """Send `count` Produce requests one at a time, and return their latencies in milliseconds."""
-    frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
-    answer = bytearray(size)
-    view = memoryview(answer)
+    frame, size, error_at = produce.frame, produce.response_bytes, produce.error_at
+    response = bytearray(size)
+    view = memoryview(response)
     clock = time.perf_counter_ns
     waits = []
     for _ in range(count):
@@ -105,15 +105,15 @@ def produce_one_at_a_time(connection: socket.socket, produce: Produce, count: in
         connection.sendall(frame)
         _receive(connection, view)
         waits.append((clock() - sent_at) / 1e6)
-        _check_produced(answer, 0, size, error_at)
+        _check_produced(response, 0, size, error_at)
     return waits
 
 
 def produce_from_many(connections: list[socket.socket], produce: Produce, count: int) -> None:
     """Send `count` Produce requests in total, with one request in flight on each connection."""
-    frame, size, error_at = produce.frame, produce.answer_bytes, produce.error_at
-    answer = bytearray(size)
-    view = memoryview(answer)
+    frame, size, error_at = produce.frame, produce.response_bytes, produce.error_at
+    response = bytearray(size)
+    view = memoryview(response)
     by_fd = {connection.fileno(): connection for connection in connections}
     poll = select.epoll()
     for connection in connections:
@@ -121,13 +121,13 @@ def produce_from_many(connections: list[socket.socket], produce: Produce, count:
         connection.sendall(frame)
     to_send, outstanding = count - len(connections), len(connections)
     while outstanding:
-        ready = poll.poll(_PATIENCE_S)
+        ready = poll.poll(_TIMEOUT_S)
         if not ready:
-            raise BrokerAnswer(f"the broker did not respond within {_PATIENCE_S} s")
+            raise UnexpectedResponse(f"the broker did not respond within {_TIMEOUT_S} s")
         for fd, _ in ready:
             connection = by_fd[fd]
             _receive(connection, view)
-            _check_produced(answer, 0, size, error_at)
+            _check_produced(response, 0, size, error_at)
             if to_send > 0:
                 connection.send(frame)
                 to_send -= 1
@@ -168,33 +168,33 @@ def fetch_log(
     for number in range(count):
         _receive(connection, view[:4])
         (size,) = struct.unpack_from(">i", buffer)
-        answer = view[:size]
-        _receive(connection, answer)
+        response = view[:size]
+        _receive(connection, response)
         if number + in_flight < count:
             connection.sendall(fetch.at(offset))
             offset = offset + step if offset + step <= last else 0
-        if _records_bytes(answer) // produce.batch_bytes != batches:
-            raise BrokerAnswer(
-                f"expected {batches} batches in a Fetch response, got {_records_bytes(answer)} "
+        if _records_bytes(response) // produce.batch_bytes != batches:
+            raise UnexpectedResponse(
+                f"expected {batches} batches in a Fetch response, got {_records_bytes(response)} "
                 "bytes"
             )
     return Fetched(count, count * batches * produce.batch_bytes)
 
 
-def _records_bytes(answer: memoryview) -> int:
-    top = answer[FETCH_ERROR_AT : FETCH_ERROR_AT + 2]
-    error = answer[FETCH_PARTITION_ERROR_AT : FETCH_PARTITION_ERROR_AT + 2]
+def _records_bytes(response: memoryview) -> int:
+    top = response[FETCH_ERROR_AT : FETCH_ERROR_AT + 2]
+    error = response[FETCH_PARTITION_ERROR_AT : FETCH_PARTITION_ERROR_AT + 2]
     if top != _NO_ERROR or error != _NO_ERROR:
-        raise BrokerAnswer(
+        raise UnexpectedResponse(
             f"Fetch failed with error 0x{top.hex()} and partition error 0x{error.hex()}"
         )
     size = shift = 0
     at = FETCH_RECORDS_AT
-    while answer[at] & 0x80:
-        size |= (answer[at] & 0x7F) << shift
+    while response[at] & 0x80:
+        size |= (response[at] & 0x7F) << shift
         shift += 7
         at += 1
-    size |= answer[at] << shift
+    size |= response[at] << shift
     if size <= 1:
-        raise BrokerAnswer("a Fetch response was empty although the log contains records")
+        raise UnexpectedResponse("a Fetch response was empty although the log contains records")
     return size - 1

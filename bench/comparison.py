@@ -11,7 +11,7 @@ from typing import Generic
 
 from harness.broker import PROJECT, RunningBroker, Software
 
-from bench.scenario import Brokers, Figures, Work
+from bench.scenario import BaseScenario, Brokers, Figures
 from minikafka.experiments.lab import machine_memory
 from minikafka.experiments.lab.meters import Stopwatch
 
@@ -38,7 +38,7 @@ SETTINGS = {
 }
 
 
-def turns(contestants: Iterable[str], number: int) -> list[str]:
+def round_order(contestants: Iterable[str], number: int) -> list[str]:
     """Return the order in which the contestants run in round `number`.
 
     The order is reversed in every other round. The subject always runs directly before or after the
@@ -77,7 +77,7 @@ class Comparison(ABC, Generic[Brokers]):
 
     @abstractmethod
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[Brokers]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[Brokers]]
     ) -> AbstractContextManager[Brokers]:
         """Provide the contestant's brokers, configured for the scenarios, and kill them on exit."""
 
@@ -89,10 +89,10 @@ class Comparison(ABC, Generic[Brokers]):
         """Return the checkout from which the contestant imports minikafka."""
         return self._baseline if self._baseline and name == BASELINE else PROJECT
 
-    def _on_fresh_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
+    def _on_fresh_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
         """Run the scenarios on new brokers with empty storage in every round."""
         for number in range(self.rounds):
-            for name in turns(self.contestants, number):
+            for name in round_order(self.contestants, number):
                 if name == FLOOR:
                     for scenario in scenarios:
                         self._floor_round(scenario)
@@ -102,7 +102,7 @@ class Comparison(ABC, Generic[Brokers]):
                     for scenario in scenarios:
                         self._round(scenario, name, brokers)
 
-    def _on_lasting_brokers(self, scenarios: Sequence[Work[Brokers]]) -> None:
+    def _on_reused_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
         """Run the scenarios on brokers that stay up. One is measured while the others are idle."""
         with ExitStack() as stack:
             running = {
@@ -116,7 +116,7 @@ class Comparison(ABC, Generic[Brokers]):
                     scenario.prepare(brokers)
                     self._warm_up(scenario, name, brokers, is_first=scenario is scenarios[0])
                 for number in range(self.rounds):
-                    for name in turns(self.contestants, number):
+                    for name in round_order(self.contestants, number):
                         if name == FLOOR:
                             self._floor_round(scenario)
                         else:
@@ -125,7 +125,7 @@ class Comparison(ABC, Generic[Brokers]):
                     scenario.finish(brokers)
 
     def _warm_up(
-        self, scenario: Work[Brokers], name: str, brokers: Brokers, *, is_first: bool
+        self, scenario: BaseScenario[Brokers], name: str, brokers: Brokers, *, is_first: bool
     ) -> None:
         """Run unreported rounds. A JVM gets more until it is warm or a time limit passes."""
         if not scenario.warm_up_rounds:
@@ -137,9 +137,11 @@ class Comparison(ABC, Generic[Brokers]):
             while not is_warm(shares) and time.perf_counter() < until:
                 shares.append(self._unreported_round(scenario, brokers))
             compiling = " ".join(f"{share:.0%}" for share in shares)
-            self._say(scenario, name, f"warm-up done; JIT share of CPU per round: {compiling}")
+            self._print_progress(
+                scenario, name, f"warm-up done; JIT share of CPU per round: {compiling}"
+            )
 
-    def _unreported_round(self, scenario: Work[Brokers], brokers: Brokers) -> float:
+    def _unreported_round(self, scenario: BaseScenario[Brokers], brokers: Brokers) -> float:
         """Run a warm-up round, and return the share of broker CPU spent on JIT compilation."""
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         watch = Stopwatch(self._pids(brokers))
@@ -147,26 +149,28 @@ class Comparison(ABC, Generic[Brokers]):
         usage = watch.read()
         return usage.compiling_s / usage.broker_cpu_s
 
-    def _floor_round(self, scenario: Work[Brokers]) -> None:
-        if type(scenario).run_floor is Work.run_floor:
+    def _floor_round(self, scenario: BaseScenario[Brokers]) -> None:
+        if type(scenario).run_floor is BaseScenario.run_floor:
             return  # The scenario has no floor, and touching memory would waste a second.
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         if (figures := scenario.run_floor(self.directory)) is not None:
             self.results[scenario.name][FLOOR].append(figures)
 
-    def _round(self, scenario: Work[Brokers], name: str, brokers: Brokers) -> None:
+    def _round(self, scenario: BaseScenario[Brokers], name: str, brokers: Brokers) -> None:
         machine_memory.touch(scenario.new_memory_bytes, self.directory)
         figures = scenario.run(brokers)
         self.results[scenario.name][name].append(figures)
         shown = (f"{each.key} {figures[each.key]:.4g}" for each in scenario.figures)
-        self._say(scenario, name, ", ".join(shown))
+        self._print_progress(scenario, name, ", ".join(shown))
 
-    def _say(self, scenario: Work[Brokers], name: str, what: str) -> None:
+    def _print_progress(self, scenario: BaseScenario[Brokers], name: str, what: str) -> None:
         elapsed_s = time.perf_counter() - self._started
         print(f"{elapsed_s:6.1f} s  {scenario.name:18} {name:12} {what}", file=sys.stderr)
 
 
-def settings_for(scenarios: Iterable[Work[Brokers]], usual: Mapping[str, str]) -> dict[str, str]:
+def settings_for(
+    scenarios: Iterable[BaseScenario[Brokers]], usual: Mapping[str, str]
+) -> dict[str, str]:
     """Return the `usual` broker settings merged with the settings that the scenarios need."""
     return dict(usual) | dict(item for each in scenarios for item in each.settings)
 
@@ -174,19 +178,19 @@ def settings_for(scenarios: Iterable[Work[Brokers]], usual: Mapping[str, str]) -
 class BrokerComparison(Comparison[RunningBroker]):
     """A comparison in which each contestant is a single broker."""
 
-    def run(self, scenarios: Sequence[Work[RunningBroker]]) -> None:
+    def run(self, scenarios: Sequence[BaseScenario[RunningBroker]]) -> None:
         """Run the scenarios and add their rounds to `results`.
 
         All `fresh` scenarios share one newly started broker per round.
         """
         if fresh := [scenario for scenario in scenarios if scenario.fresh]:
             self._on_fresh_brokers(fresh)
-        if lasting := [scenario for scenario in scenarios if not scenario.fresh]:
-            self._on_lasting_brokers(lasting)
+        if reusing := [scenario for scenario in scenarios if not scenario.fresh]:
+            self._on_reused_brokers(reusing)
 
     @contextmanager
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[RunningBroker]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningBroker]]
     ) -> Iterator[RunningBroker]:
         settings, software = settings_for(scenarios, SETTINGS), self.contestants[name]
         broker = RunningBroker(directory, settings, software, packages=self._packages(name))

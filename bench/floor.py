@@ -45,7 +45,7 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
     The server responds to a request after all `followers` have stored it too.
     """
     size = len(produce.frame)
-    answer = _empty_frame(produce.answer_bytes)
+    response = _empty_frame(produce.response_bytes)
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log, ExitStack() as stack:
         links = [stack.enter_context(connect(each.host, each.port)) for each in followers]
 
@@ -54,12 +54,12 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
                 frame = frames[start : start + size]
                 crc32c(frame)
                 log.write(frame)
-            answers = answer * (len(frames) // size)
+            responses = response * (len(frames) // size)
             for link in links:
                 os.sendfile(link.fileno(), log.fileno(), log.tell() - len(frames), len(frames))
             for link in links:
-                link.recv(len(answers), socket.MSG_WAITALL)
-            connection.sendall(answers)
+                link.recv(len(responses), socket.MSG_WAITALL)
+            connection.sendall(responses)
 
         with _running(size, serve) as floor:
             yield floor
@@ -99,12 +99,12 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
 
 
 @contextmanager
-def for_request(request_bytes: int, answer_bytes: int) -> Iterator[Floor]:
-    """Run a server that responds to each request of `request_bytes` with `answer_bytes` of data."""
-    answer = _empty_frame(answer_bytes)
+def for_request(request_bytes: int, response_bytes: int) -> Iterator[Floor]:
+    """Run a server that returns `response_bytes` of data for each request of `request_bytes`."""
+    response = _empty_frame(response_bytes)
 
     def serve(connection: socket.socket, frames: memoryview) -> None:
-        connection.sendall(answer * (len(frames) // request_bytes))
+        connection.sendall(response * (len(frames) // request_bytes))
 
     with _running(request_bytes, serve) as floor:
         yield floor

@@ -41,7 +41,7 @@ class Produce(NamedTuple):
     value_bytes: int
     record_count: int
     batch_bytes: int
-    answer_bytes: int
+    response_bytes: int
     error_at: int
 
 
@@ -64,9 +64,9 @@ def produce(
     error_at = 4 + 4 + 1 + 1 + len(compact_string(topic)) + 1 + 4
     # Bytes after the error code: base offset, append time and log start offset 8 each; record
     # errors, error message and tags 1 each; topic tags 1, throttle time 4, tags 1.
-    answer_bytes = error_at + 2 + 24 + 3 + 1 + 4 + 1
+    response_bytes = error_at + 2 + 24 + 3 + 1 + 4 + 1
     frame = request(PRODUCE, 10, body, flexible=True)
-    return Produce(frame, record_bytes * records, records, len(batch), answer_bytes, error_at)
+    return Produce(frame, record_bytes * records, records, len(batch), response_bytes, error_at)
 
 
 def records_filling(batch_bytes: int, record_bytes: int) -> int:

@@ -67,7 +67,7 @@ def serve(directory: str, given: dict[str, str]) -> int:
         longest_s = max(longest_s, now_s - last_s)
         asyncio.get_running_loop().call_later(0.001, measure, now_s)
 
-    def tell() -> None:
+    def print_longest() -> None:
         nonlocal longest_s
         if not os.read(0, 1):  # End of file means that the benchmark process was killed.
             asyncio.get_running_loop().remove_reader(0)
@@ -76,7 +76,7 @@ def serve(directory: str, given: dict[str, str]) -> int:
         longest_s = 0.0
 
     def announce(clients: Addresses, *others: object) -> str:
-        asyncio.get_running_loop().add_reader(0, tell)
+        asyncio.get_running_loop().add_reader(0, print_longest)
         measure(time.thread_time())
         return str(clients[0][2])
 
@@ -96,7 +96,7 @@ def serve(directory: str, given: dict[str, str]) -> int:
     return run_broker(settings, cluster_id=_CLUSTER_ID, announce=announce, parent=os.getppid())
 
 
-class Measured:
+class MonitoredBroker:
     """A broker process, a client connected to it, and the longest iteration measured so far."""
 
     def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
@@ -104,7 +104,7 @@ class Measured:
         self.peer = peer
         self.worst_ms = 0.0
 
-    def _longest_turn_ms(self) -> float:
+    def _longest_iteration_ms(self) -> float:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         self.peer.broker_ids()  # A round trip ensures that the previous iteration has finished.
@@ -113,9 +113,9 @@ class Measured:
 
     def during(self, title: str, action: Callable[[], object]) -> None:
         """Call `action` and print the broker's longest event loop iteration during that call."""
-        self._longest_turn_ms()
+        self._longest_iteration_ms()
         action()
-        longest_ms = self._longest_turn_ms()
+        longest_ms = self._longest_iteration_ms()
         self.worst_ms = max(self.worst_ms, longest_ms)
         print(f"{longest_ms:7.1f} ms  {title}", flush=True)
 
@@ -126,7 +126,7 @@ class Measured:
 
 
 @contextmanager
-def running(directory: str, *settings: str) -> Iterator[Measured]:
+def running(directory: str, *settings: str) -> Iterator[MonitoredBroker]:
     """Run a broker on `directory`, and shut it down gracefully when the block exits.
 
     Each of `settings` has the form KEY=VALUE.
@@ -138,7 +138,7 @@ def running(directory: str, *settings: str) -> Iterator[Measured]:
         try:
             assert process.stdout is not None
             with Peer("127.0.0.1", int(process.stdout.readline()), 600) as peer:
-                yield Measured(process, peer)
+                yield MonitoredBroker(process, peer)
         finally:
             process.terminate()
             process.wait()
@@ -171,13 +171,13 @@ def _create(
         raise SystemExit(f"the broker refused to create a topic: {refused[0]}")
 
 
-def _search(topics: Iterable[str], timestamp: int) -> Message:
+def _list_offsets_request(topics: Iterable[str], timestamp: int) -> Message:
     wanted = [list_offsets.ListOffsetsPartition(partition_index=0, timestamp=timestamp)]
-    asked = [list_offsets.ListOffsetsTopic(name=name, partitions=wanted) for name in topics]
-    return list_offsets.ListOffsetsRequest(replica_id=-1, topics=asked)
+    options = [list_offsets.ListOffsetsTopic(name=name, partitions=wanted) for name in topics]
+    return list_offsets.ListOffsetsRequest(replica_id=-1, topics=options)
 
 
-def _deletion(name: str) -> Message:
+def _delete_topic_request(name: str) -> Message:
     return delete_topics.DeleteTopicsRequest(topic_names=[name], timeout_ms=600_000)
 
 
@@ -212,7 +212,9 @@ def many_groups(directory: str, count: int) -> float:
             "OffsetFetch for all groups", offset_fetch.OffsetFetchRequest(groups=groups), 8
         )
         broker.during("periodic expiration checks", lambda: time.sleep(2 * PERIOD_S))
-        broker.request("DeleteTopics for the topic that all groups consume", _deletion("t"), 5)
+        broker.request(
+            "DeleteTopics for the topic that all groups consume", _delete_topic_request("t"), 5
+        )
         broker.during("removing the deleted topic's offsets", lambda: time.sleep(PERIOD_S))
         _create(peer, ["t"], 1)
         again = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
@@ -240,14 +242,14 @@ def many_partitions(directory: str, count: int) -> float:
         ]
         configs = describe_configs.DescribeConfigsRequest(resources=resources)
         broker.request("DescribeConfigs for all topics", configs, 4)
-        broker.request("ListOffsets for all topics", _search(names, 1), 7)
+        broker.request("ListOffsets for all topics", _list_offsets_request(names, 1), 7)
         _create(broker.peer, ["a-change"], 1)
         title = "periodic retention checks, checkpoints and a metadata snapshot"
         broker.during(title, lambda: time.sleep(2 * PERIOD_S))
         return broker.worst_ms
 
 
-def changes_of_all(directory: str, count: int) -> float:
+def bulk_partition_changes(directory: str, count: int) -> float:
     """Measure changes to all `count` partitions of a topic that is replicated on two brokers.
 
     The measured broker is also the controller. These changes have no goal, so the result is always
@@ -258,26 +260,26 @@ def changes_of_all(directory: str, count: int) -> float:
     listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"
     with running(f"{directory}/1", *voters, listeners) as broker:
 
-        def until_it_has_logs(log_count: int) -> None:
+        def wait_for_log_count(log_count: int) -> None:
             while len(list(Path(directory, "1").glob("t-*[0-9]/"))) != log_count:
                 time.sleep(1)
 
         def create() -> None:
             _create(broker.peer, ["t"], count, replicas=2)
-            until_it_has_logs(count)
+            wait_for_log_count(count)
 
-        def lose_other() -> None:
+        def kill_other_broker() -> None:
             other.process.kill()
             while len(broker.peer.broker_ids()) > 1:
                 time.sleep(0.2)
 
         def delete() -> None:
-            broker.peer.call(_deletion("t"), 5)
-            until_it_has_logs(0)
+            broker.peer.call(_delete_topic_request("t"), 5)
+            wait_for_log_count(0)
 
         with running(f"{directory}/2", *voters, "node.id=2", "process.roles=broker") as other:
             broker.during("CreateTopics for a topic with that many partitions", create)
-            broker.during("leader and ISR changes after the other broker dies", lose_other)
+            broker.during("leader and ISR changes after the other broker dies", kill_other_broker)
         broker.during("DeleteTopics for that topic", delete)
         return 0.0
 
@@ -291,8 +293,10 @@ def many_segments(directory: str, count: int) -> float:
         batches = (batch_of(b"x", timestamp=first_ms + 10 * number) for number in range(count))
         _pipelined(broker.peer, (topic.produce_request({0: each}) for each in batches), 12)
     with running(directory) as broker:
-        broker.request("ListOffsets by timestamp, after a restart", _search("t", NOW_MS), 7)
-        broker.request("ListOffsets for the maximum timestamp", _search("t", -3), 7)
+        broker.request(
+            "ListOffsets by timestamp, after a restart", _list_offsets_request("t", NOW_MS), 7
+        )
+        broker.request("ListOffsets for the maximum timestamp", _list_offsets_request("t", -3), 7)
         fetch = fetch_request(topic.fetch_topic({0: 0}, 12), isolation_level=1)
         broker.request("Fetch with read_committed", fetch, 12)
         short = [incremental_alter_configs.AlterableConfig(name="retention.ms", value="1")]
@@ -303,11 +307,14 @@ def many_segments(directory: str, count: int) -> float:
             incremental_alter_configs.IncrementalAlterConfigsRequest(resources=[resource]), 1
         )
 
-        def until_all_have_gone() -> None:
-            while broker.peer.call(_search("t", -2), 7).topics[0].partitions[0].offset < count:
+        def wait_until_segments_deleted() -> None:
+            while (
+                broker.peer.call(_list_offsets_request("t", -2), 7).topics[0].partitions[0].offset
+                < count
+            ):
                 time.sleep(0.2)
 
-        broker.during("deleting all segments by retention", until_all_have_gone)
+        broker.during("deleting all segments by retention", wait_until_segments_deleted)
         return broker.worst_ms
 
 
@@ -324,19 +331,19 @@ def main() -> int:
         help="number of partitions that change at once; 0 skips",
     )
     parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
-    asked = parser.parse_args()
-    if asked.serve:
-        directory, *settings = asked.serve
+    options = parser.parse_args()
+    if options.serve:
+        directory, *settings = options.serve
         return serve(directory, dict(each.split("=", 1) for each in settings))
     worst_ms = 0.0
     parts = {
         "groups": many_groups,
         "partitions": many_partitions,
         "segments": many_segments,
-        "changed_partitions": changes_of_all,
+        "changed_partitions": bulk_partition_changes,
     }
     for name, part in parts.items():
-        if count := getattr(asked, name):
+        if count := getattr(options, name):
             print(f"{count:,} {name.replace('_', ' ')}", flush=True)
             with TemporaryDirectory() as directory:
                 worst_ms = max(worst_ms, part(directory, count))

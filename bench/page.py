@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bench import report
 from bench.comparison import Results
-from bench.scenario import Reported
+from bench.scenario import ReportedScenario
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import describe_machine
 from minikafka.experiments.report.page import Block, Code, Heading, Notice, Page, load_notices
@@ -18,7 +18,7 @@ class Section(NamedTuple):
 
     title: str
     introduction: str
-    scenarios: Sequence[Reported]
+    scenarios: Sequence[ReportedScenario]
 
 
 def comparison_page(
@@ -65,7 +65,7 @@ def comparison_page(
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 
 
-def _cpu_charts(scenarios: Sequence[Reported], results: Results) -> list[Bars]:
+def _cpu_charts(scenarios: Sequence[ReportedScenario], results: Results) -> list[Bars]:
     by_unit: dict[str, list[Row]] = {}
     for scenario in scenarios:
         for figure in scenario.figures:

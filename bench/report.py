@@ -15,7 +15,7 @@ from harness import apache
 
 from bench import RESULTS
 from bench.comparison import BASELINE, FLOOR, Results
-from bench.scenario import Figure, Figures, Reported
+from bench.scenario import Figure, Figures, ReportedScenario
 from minikafka.experiments.lab.meters import cpu_model
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import Table, text_table
@@ -84,7 +84,7 @@ def _cells(
 
 
 def rows(
-    scenarios: Sequence[Reported], results: Results, names: Sequence[str]
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
 ) -> list[dict[str, str]]:
     """Return one row per figure, as a mapping from column heading to cell text.
 
@@ -102,13 +102,13 @@ def rows(
     return found
 
 
-def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> Table:
+def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> Table:
     """Return the results as a table. `scenarios` must not be empty."""
     return text_table(rows(scenarios, results, names))
 
 
 def print_and_save(
-    scenarios: Sequence[Reported], results: Results, names: Sequence[str], prefix: str = ""
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
 ) -> None:
     """Print the table of results, and save all rounds in a JSON file whose name has `prefix`."""
     print(table_markdown(table(scenarios, results, names)))
@@ -120,7 +120,7 @@ def closing_line(rounds: int, path: Path) -> str:
     return f"Each figure is the median of {rounds} round(s). All rounds are saved in {path}"
 
 
-def missed(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> int:
+def missed(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> int:
     return sum("MISSED" in row["goal"] for row in rows(scenarios, results, names))
 
 
@@ -132,7 +132,7 @@ def _package(name: str) -> str | None:
 
 
 def write_json(
-    scenarios: Sequence[Reported], results: Results, names: Sequence[str], prefix: str = ""
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
 ) -> Path:
     """Write all rounds, their medians and a description of the machine to a new JSON file."""
     document = {

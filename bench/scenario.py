@@ -32,14 +32,14 @@ class Figure:
     ratio_below: float | None = None
 
 
-class Reported(Protocol):
+class ReportedScenario(Protocol):
     """The attributes of a scenario that the report needs."""
 
     name: str
     figures: tuple[Figure, ...]
 
 
-class Work(ABC, Generic[Brokers]):
+class BaseScenario(ABC, Generic[Brokers]):
     """A workload that runs once per round on a broker or a cluster.
 
     A subclass may keep state, such as topics, for each contestant between rounds.
@@ -78,7 +78,7 @@ class Work(ABC, Generic[Brokers]):
         """Clean up after the last round, so that the next scenario finds idle brokers."""
 
 
-class Scenario(Work[RunningBroker]):
+class Scenario(BaseScenario[RunningBroker]):
     """A workload for a single broker."""
 
     # The first round may be slow while the files of the previous scenario are being deleted.

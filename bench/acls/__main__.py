@@ -2,8 +2,8 @@
 
 import sys
 
+from bench.acls.bindings import LOAD_TEAM
 from bench.acls.comparison import CONTESTANTS, AclComparison
-from bench.acls.rights import LOAD_TEAM
 from bench.everyday import secured_loads
 from bench.everyday.feature_cost import run_feature_cost
 

@@ -8,10 +8,10 @@ from pathlib import Path
 from harness.broker import Software
 from harness.cluster import RunningCluster
 
-from bench.acls.rights import LOAD_TEAM, all_acls, services
+from bench.acls.bindings import LOAD_TEAM, all_acls, services
 from bench.cluster.comparison import ClusterComparison
 from bench.everyday.secured import SecuredCluster
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
@@ -43,12 +43,12 @@ class AclComparison(ClusterComparison):
             "listener.name.client.plain.sasl.jaas.config": entry,
             **(_AUTHORIZER if name == WITH_ACLS else {}),
         }
-        software, login = self.contestants[name], {"users": users, "password": password}
-        return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", login)
+        software, credentials = self.contestants[name], {"users": users, "password": password}
+        return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", credentials)
 
     @contextmanager
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
     ) -> Iterator[RunningCluster]:
         with super()._running(name, directory, scenarios) as cluster:
             if name == WITH_ACLS:

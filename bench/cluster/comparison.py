@@ -9,7 +9,7 @@ from harness.cluster import RunningCluster
 
 from bench.cluster.scenario import ClusterScenario
 from bench.comparison import Comparison, settings_for
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 
 SETTINGS = {
     "auto.create.topics.enable": "false",
@@ -40,13 +40,13 @@ class ClusterComparison(Comparison[RunningCluster]):
         for scenario in scenarios:
             if scenario.fresh:
                 self._on_fresh_brokers([scenario])
-        lasting = [scenario for scenario in scenarios if not scenario.fresh]
-        for count in sorted({scenario.node_count for scenario in lasting}):
-            self._on_lasting_brokers([each for each in lasting if each.node_count == count])
+        reusing = [scenario for scenario in scenarios if not scenario.fresh]
+        for count in sorted({scenario.node_count for scenario in reusing}):
+            self._on_reused_brokers([each for each in reusing if each.node_count == count])
 
     @contextmanager
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
     ) -> Iterator[RunningCluster]:
         first = scenarios[0]
         assert isinstance(first, ClusterScenario), (

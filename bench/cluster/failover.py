@@ -13,18 +13,19 @@ from long_runs.cluster_kills.writer import Writer
 
 from bench.cluster.scenario import ClusterScenario, Roles
 from bench.scenario import Figure, Figures
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
-_EVERY_S = 0.02
-_PARKED_S = 20.0
-_CALM_S = 2.0
+_INTERVAL_S = 0.02
+_REQUEST_TIMEOUT_S = 20.0
+_STEADY_S = 2.0
 _WRITER_RATE = 200
 # This is longer than the failure timeouts of Apache Kafka, so only a hang reaches it.
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 
 
 class Probe:
-    """A thread that produces one record with acks=all every `_EVERY_S` seconds.
+    """A thread that produces one record with acks=all every `_INTERVAL_S` seconds.
 
     `acked` holds the time of each acknowledgement.
     """
@@ -41,11 +42,11 @@ class Probe:
     def _run(self) -> None:
         while not self._stopped.is_set():
             try:
-                with self._leader().peer(_PARKED_S) as peer:
+                with self._leader().peer(_REQUEST_TIMEOUT_S) as peer:
                     self._produce(Topic(peer, self._topic))
             except OSError:
                 pass  # The leader is dead or unreachable, so look up the new leader.
-            self._stopped.wait(_EVERY_S)
+            self._stopped.wait(_INTERVAL_S)
 
     def _leader(self) -> Node:
         found = self._cluster.partition(self._topic)
@@ -58,17 +59,17 @@ class Probe:
             if topic.produce(self._batch).error_code:
                 return  # The broker is no longer the leader, or too few replicas are in sync.
             self.acked.append(time.monotonic())
-            self._stopped.wait(_EVERY_S)
+            self._stopped.wait(_INTERVAL_S)
 
     def longest_gap_ms(self, since: float) -> float:
         """Return the longest gap between acknowledgements that ended after the time `since`."""
         pairs = pairwise(self.acked)
         return max((after - before) * 1000 for before, after in pairs if after > since)
 
-    def wait_for_one_after(self, moment: float) -> None:
-        deadline = time.monotonic() + _PATIENCE_S
+    def wait_for_ack_after(self, moment: float) -> None:
+        deadline = time.monotonic() + _TIMEOUT_S
         while self.acked[-1] <= moment:
-            assert time.monotonic() < deadline, f"no write was acknowledged for {_PATIENCE_S} s"
+            assert time.monotonic() < deadline, f"no write was acknowledged for {_TIMEOUT_S} s"
             time.sleep(0.005)
 
     def stop(self) -> None:
@@ -76,7 +77,7 @@ class Probe:
         self._thread.join()
 
 
-def metadata_back_ms(cluster: RunningCluster, since: float) -> float:
+def topic_creation_outage_ms(cluster: RunningCluster, since: float) -> float:
     """Wait until a live node can create a topic, and return the milliseconds elapsed `since`."""
     number = 0
     while True:
@@ -88,16 +89,16 @@ def metadata_back_ms(cluster: RunningCluster, since: float) -> float:
                         return (time.monotonic() - since) * 1000
             except OSError:
                 continue
-        assert time.monotonic() < since + _PATIENCE_S, (
-            f"no node could create a topic within {_PATIENCE_S} s"
+        assert time.monotonic() < since + _TIMEOUT_S, (
+            f"no node could create a topic within {_TIMEOUT_S} s"
         )
-        time.sleep(_EVERY_S)
+        time.sleep(_INTERVAL_S)
 
 
 def _creates(peer: Peer, name: str) -> bool:
     topic = CreatableTopic(name=name, num_partitions=1, replication_factor=1)
-    (answer,) = peer.call(CreateTopicsRequest(topics=[topic], timeout_ms=500), 7).topics
-    return bool(answer.error_code == 0)
+    (response,) = peer.call(CreateTopicsRequest(topics=[topic], timeout_ms=500), 7).topics
+    return bool(response.error_code == ErrorCode.NONE)
 
 
 class Failover(ClusterScenario):
@@ -107,7 +108,7 @@ class Failover(ClusterScenario):
     Kafka detects the failure when the broker session of 9 s expires.
     """
 
-    who: ClassVar[str]
+    role: ClassVar[str]
     figures = (
         Figure("gap_ms", "longest write outage, probed every 20 ms", "ms", at_most=1000),
         Figure("librdkafka_ms", "longest write outage for librdkafka", "ms"),
@@ -118,25 +119,25 @@ class Failover(ClusterScenario):
     )
 
     def __init__(self) -> None:
-        self.name = f"kill-{self.who}"
+        self.name = f"kill-{self.role}"
 
     def run(self, cluster: RunningCluster) -> Figures:
         roles = Roles(cluster)
-        victim: Node = getattr(roles, self.who)
+        victim: Node = getattr(roles, self.role)
         writer = Writer("confluent", cluster.bootstrap, roles.topic, 1, _WRITER_RATE)
         probe = Probe(cluster, roles.topic)
         try:
-            self._calm(lambda: writer.acked > 0)
-            probe.wait_for_one_after(time.monotonic())
+            self._wait_until_steady(lambda: writer.acked > 0)
+            probe.wait_for_ack_after(time.monotonic())
             writer.longest_gap_ms()
             killed = time.monotonic()
             victim.kill()
-            metadata_ms = metadata_back_ms(cluster, killed)
+            metadata_ms = topic_creation_outage_ms(cluster, killed)
             # A leader is slow to notice a dead follower. Once the ISR has shrunk, no request is
             # waiting for the killed node any more.
             cluster.wait_in_sync(roles.topic, count=2)
-            probe.wait_for_one_after(time.monotonic())
-            time.sleep(_CALM_S)
+            probe.wait_for_ack_after(time.monotonic())
+            time.sleep(_STEADY_S)
             gap_ms = probe.longest_gap_ms(killed)
             librdkafka_ms = writer.longest_gap_ms()
         finally:
@@ -154,23 +155,23 @@ class Failover(ClusterScenario):
             "rejoin_s": rejoin_s,
         }
 
-    def _calm(self, true: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + _PATIENCE_S
-        while not true():
+    def _wait_until_steady(self, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + _TIMEOUT_S
+        while not condition():
             assert time.monotonic() < deadline, (
                 "the librdkafka producer received no acknowledgement"
             )
             time.sleep(0.01)
-        time.sleep(_CALM_S)
+        time.sleep(_STEADY_S)
 
 
 class KillLeader(Failover):
-    who = "leader"
+    role = "leader"
 
 
 class KillFollower(Failover):
-    who = "follower"
+    role = "follower"
 
 
 class KillController(Failover):
-    who = "controller"
+    role = "controller"

@@ -14,7 +14,7 @@ from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 _PER_TOPIC = traffic.PARTITIONS_PER_TOPIC
 _PER_REQUEST = 100
-_PATIENCE_S = 600.0
+_TIMEOUT_S = 600.0
 _RETRY_S = 0.05
 
 
@@ -41,7 +41,7 @@ class ReplicatedPartitions(ClusterScenario):
         before, started = cpu_s(pids_of(cluster.nodes)), time.monotonic()
         for name in self._names:
             self._create(cluster, name)
-        self._until(cluster, in_sync=3)
+        self._wait_for_isr_size(cluster, in_sync=3)
         figures = {"created_s": time.monotonic() - started}
         started = time.monotonic()
         self._produce_to_each(cluster)
@@ -53,11 +53,11 @@ class ReplicatedPartitions(ClusterScenario):
         victim = cluster.others(cluster.controller())[0]
         started = time.monotonic()
         victim.kill()
-        self._until(cluster, in_sync=2)
+        self._wait_for_isr_size(cluster, in_sync=2)
         figures["led_s"] = time.monotonic() - started
         started = time.monotonic()
         victim.spawn()
-        self._until(cluster, in_sync=3)
+        self._wait_for_isr_size(cluster, in_sync=3)
         figures["back_s"] = time.monotonic() - started
         figures["rss_after_mb"] = resident_mb(pids_of(cluster.nodes))
         return figures
@@ -66,17 +66,17 @@ class ReplicatedPartitions(ClusterScenario):
         with cluster.nodes[0].peer(traffic.TIMEOUT_S) as peer:
             traffic.create(peer, name, _PER_TOPIC, replicas=3)
 
-    def _until(self, cluster: RunningCluster, in_sync: int) -> None:
+    def _wait_for_isr_size(self, cluster: RunningCluster, in_sync: int) -> None:
         """Wait until every partition has a leader and exactly `in_sync` in-sync replicas."""
-        deadline = time.monotonic() + _PATIENCE_S
+        deadline = time.monotonic() + _TIMEOUT_S
         for name in self._names:
-            while not self._is(cluster, name, in_sync):
+            while not self._has_isr_size(cluster, name, in_sync):
                 assert time.monotonic() < deadline, (
                     f"the partitions of {name} did not all reach {in_sync} in-sync replicas"
                 )
                 time.sleep(_RETRY_S)
 
-    def _is(self, cluster: RunningCluster, name: str, in_sync: int) -> bool:
+    def _has_isr_size(self, cluster: RunningCluster, name: str, in_sync: int) -> bool:
         try:
             (topic,) = cluster.metadata(name).topics
         except OSError:
@@ -109,5 +109,5 @@ def produce_to_all(topic: Topic, indexes: list[int], batch: bytes) -> None:
     while indexes:
         assert time.monotonic() < deadline, f"partitions {indexes} of {topic.name} reject writes"
         request = topic.produce_request(dict.fromkeys(indexes, batch), timeout_ms=30_000)
-        (answer,) = topic.peer.call(request, 12).responses
-        indexes = [each.index for each in answer.partition_responses if each.error_code]
+        (response,) = topic.peer.call(request, 12).responses
+        indexes = [each.index for each in response.partition_responses if each.error_code]

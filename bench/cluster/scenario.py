@@ -8,14 +8,14 @@ from harness.cluster_node import Node
 from harness.wire import AnswerError
 
 from bench.floor import Floor
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 _numbers = count(1)
 
 
-class ClusterScenario(Work[RunningCluster]):
+class ClusterScenario(BaseScenario[RunningCluster]):
     """A scenario that runs on a cluster.
 
     If `fresh` is true, the scenario receives nodes that are formatted but not started.
@@ -55,8 +55,11 @@ def delete_topics(cluster: RunningCluster, *topics: str) -> None:
     request = DeleteTopicsRequest(topics=states, timeout_ms=10_000)
 
     def deleted() -> bool:
-        answers = cluster.ask(request, 6).responses
-        return all(each.error_code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) for each in answers)
+        responses = cluster.ask(request, 6).responses
+        return all(
+            each.error_code in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            for each in responses
+        )
 
     def removed() -> bool:
         prefixes = tuple(f"{topic}-" for topic in topics)

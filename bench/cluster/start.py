@@ -10,12 +10,13 @@ from harness.peer import Topic, batch_of
 from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures
 from minikafka.experiments.lab.meters import cpu_s, resident_mb
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 _TOPIC = "first"
 _REPLICAS = 3
 _IDLE_S = 5.0
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 _RETRY_S = 0.005
 
 
@@ -35,7 +36,7 @@ class StartUp(ClusterScenario):
         started = time.monotonic()
         for node in cluster.nodes:
             node.spawn()
-        deadline = started + _PATIENCE_S
+        deadline = started + _TIMEOUT_S
         while not self._produced(cluster):
             assert time.monotonic() < deadline, "the new cluster did not acknowledge a write"
             time.sleep(_RETRY_S)
@@ -71,4 +72,4 @@ class StartUp(ClusterScenario):
 
 def _acknowledged(leader: Node) -> bool:
     with leader.peer() as peer:
-        return bool(Topic(peer, _TOPIC).produce(batch_of(b"x")).error_code == 0)
+        return bool(Topic(peer, _TOPIC).produce(batch_of(b"x")).error_code == ErrorCode.NONE)

@@ -17,6 +17,7 @@ from bench import client, floor, frames
 from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, pids_of
 from bench.scenario import Figure, Figures
 from minikafka.experiments.lab.meters import Stopwatch, resident_mb
+from minikafka.protocol.errors import ErrorCode
 
 _RECORD_BYTES = 1024
 _IN_FLIGHT = 8
@@ -119,9 +120,11 @@ class EndToEnd(ClusterScenario):
 
     def run(self, cluster: RunningCluster) -> Figures:
         roles = Roles(cluster)
-        took: list[float] = []
+        latencies_ms: list[float] = []
         with roles.leader.peer(30) as fetching, roles.leader.peer(30) as producing:
-            consumer = threading.Thread(target=self._consume, args=(fetching, roles.topic, took))
+            consumer = threading.Thread(
+                target=self._consume, args=(fetching, roles.topic, latencies_ms)
+            )
             interval_s = sys.getswitchinterval()
             # The three threads mostly wait. A short switch interval keeps the wait for the GIL out
             # of the measured latency.
@@ -132,8 +135,11 @@ class EndToEnd(ClusterScenario):
                 consumer.join()
             finally:
                 sys.setswitchinterval(interval_s)
-        took.sort()
-        return {"p50_ms": statistics.median(took), "p99_ms": took[int(len(took) * 0.99)]}
+        latencies_ms.sort()
+        return {
+            "p50_ms": statistics.median(latencies_ms),
+            "p99_ms": latencies_ms[int(len(latencies_ms) * 0.99)],
+        }
 
     def _produce(self, topic: Topic) -> None:
         sent = threading.Semaphore(0)
@@ -141,11 +147,11 @@ class EndToEnd(ClusterScenario):
         def acknowledged() -> None:
             for _ in range(self._count):
                 sent.acquire()
-                (answer,) = topic.peer.receive().responses
-                assert answer.partition_responses[0].error_code == 0
+                (response,) = topic.peer.receive().responses
+                assert response.partition_responses[0].error_code == ErrorCode.NONE
 
-        answers = threading.Thread(target=acknowledged)
-        answers.start()
+        responses = threading.Thread(target=acknowledged)
+        responses.start()
         started = time.perf_counter()
         for number in range(self._count):
             if (early := started + number * self._every_s - time.perf_counter()) > 0:
@@ -153,17 +159,17 @@ class EndToEnd(ClusterScenario):
             value = _STAMP.pack(time.perf_counter_ns()) + b"x" * 92
             topic.peer.send(topic.produce_request({0: batch_of(value)}), 12)
             sent.release()
-        answers.join()
+        responses.join()
 
-    def _consume(self, peer: Peer, name: str, took: list[float]) -> None:
+    def _consume(self, peer: Peer, name: str, latencies_ms: list[float]) -> None:
         topic, offset = Topic(peer, name), 0
         while offset < self._count:
             request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=500)
             (answered,) = peer.call(request, 12).responses
             (partition,) = answered.partitions
-            assert partition.error_code == 0
+            assert partition.error_code == ErrorCode.NONE
             now = time.perf_counter_ns()
             for record in records_of(partition.records or b""):
                 assert record.value is not None
-                took.append((now - _STAMP.unpack_from(record.value)[0]) / 1e6)
+                latencies_ms.append((now - _STAMP.unpack_from(record.value)[0]) / 1e6)
                 offset = record.offset + 1

@@ -6,7 +6,7 @@ from typing import Any
 from harness.broker import RunningBroker
 from harness.peer import Peer, framed
 
-from bench.coordinators.traffic import GROUP, find_coordinator, until_served
+from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
 from minikafka.experiments.lab.meters import Stopwatch
@@ -40,11 +40,11 @@ class Member:
         )
 
     def heartbeat(self, **fields: Any) -> None:
-        answer = until_served(self.peer.call, self.request(**fields), 1)
-        self.epoch = answer.member_epoch
-        self.due_at = time.monotonic() + answer.heartbeat_interval_ms / 1000
-        if answer.assignment is not None:
-            owned = answer.assignment.topic_partitions
+        response = retry_until_ready(self.peer.call, self.request(**fields), 1)
+        self.epoch = response.member_epoch
+        self.due_at = time.monotonic() + response.heartbeat_interval_ms / 1000
+        if response.assignment is not None:
+            owned = response.assignment.topic_partitions
             self.partitions = [index for topic in owned for index in topic.partitions]
             self.heartbeat(topic_partitions=owned)
 
@@ -73,7 +73,7 @@ class Heartbeats(Scenario):
         Figure("per_s", "throughput", "heartbeats/s", more_is_better=True),
     )
     MEMBERS = 1_000
-    TURNS = 20
+    HEARTBEATS_PER_MEMBER = 20
 
     def __init__(self) -> None:
         self._groups: dict[RunningBroker, list[Member]] = {}
@@ -90,15 +90,15 @@ class Heartbeats(Scenario):
     def run(self, broker: RunningBroker) -> Figures:
         sent = [(each.peer.socket, framed(each.request(), 1)) for each in self._groups[broker]]
         watch = Stopwatch([broker.pid])
-        for _ in range(self.TURNS):
+        for _ in range(self.HEARTBEATS_PER_MEMBER):
             for connection, frame in sent:
                 connection.send(frame)
             for connection, _ in sent:
-                answer = connection.recv(256)
-                assert int.from_bytes(answer[:4]) == len(answer) - 4, answer
-                assert answer[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", answer
+                response = connection.recv(256)
+                assert int.from_bytes(response[:4]) == len(response) - 4, response
+                assert response[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", response
         usage = watch.read()
-        count = self.TURNS * self.MEMBERS
+        count = self.HEARTBEATS_PER_MEMBER * self.MEMBERS
         return {"cpu_us": usage.broker_cpu_s / count * 1e6, "per_s": count / usage.elapsed_s}
 
     def finish(self, broker: RunningBroker) -> None:

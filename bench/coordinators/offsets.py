@@ -5,7 +5,7 @@ import time
 from harness.broker import RunningBroker
 from harness.peer import Peer
 
-from bench.coordinators.traffic import GROUP, find_coordinator, until_served
+from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import TIMEOUT_S, connect
 from minikafka.experiments.lab.meters import cpu_s
@@ -84,11 +84,11 @@ def _until_readable(peer: Peer, offset: int) -> float:
 
     def fetch(group_id: str) -> object:
         started = time.perf_counter()
-        answer = peer.call(offset_fetch.OffsetFetchRequest(group_id=group_id, topics=topics), 7)
+        response = peer.call(offset_fetch.OffsetFetchRequest(group_id=group_id, topics=topics), 7)
         waits_s.append(time.perf_counter() - started)
-        return answer
+        return response
 
     for number in range(300):
-        answer = until_served(fetch, f"group-{number}")
-        assert answer.topics[0].partitions[0].committed_offset == offset, answer
+        response = retry_until_ready(fetch, f"group-{number}")
+        assert response.topics[0].partitions[0].committed_offset == offset, response
     return max(waits_s)

@@ -61,8 +61,10 @@ class Queue(Scenario):
             resource_type=GROUP_RESOURCE, resource_name=group, configs=[earliest]
         )
         with connect(broker) as peer:
-            (answer,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-            assert not answer.error_code, answer
+            (response,) = peer.call(
+                IncrementalAlterConfigsRequest(resources=[resource]), 1
+            ).responses
+            assert not response.error_code, response
         arguments = [
             *("--bootstrap-server", broker.bootstrap, "--topic", self.name, "--group", group),
             *("--threads", str(WORKERS), "--num-records", str(RECORDS)),

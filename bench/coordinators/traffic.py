@@ -10,7 +10,7 @@ from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 
 GROUP, TRANSACTION = 0, 1
-_PATIENCE_S = 120
+_TIMEOUT_S = 120
 _RETRIABLE = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -19,19 +19,19 @@ _RETRIABLE = (
 )
 
 
-def until_served(ask: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+def retry_until_ready(ask: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
     """Repeat a request until the coordinator accepts it, and return the response.
 
     An error that is not retriable fails the run.
     """
-    deadline = time.monotonic() + _PATIENCE_S
-    while (answer := ask(*arguments, **options)).error_code:
-        assert answer.error_code in _RETRIABLE, answer
-        assert time.monotonic() < deadline, answer
+    deadline = time.monotonic() + _TIMEOUT_S
+    while (response := ask(*arguments, **options)).error_code:
+        assert response.error_code in _RETRIABLE, response
+        assert time.monotonic() < deadline, response
         time.sleep(0.002)
-    return answer
+    return response
 
 
 def find_coordinator(peer: Peer, key_type: int) -> None:
     """Send FindCoordinator requests until the broker has created the coordinator's topic."""
-    until_served(peer.call, FindCoordinatorRequest(key="bench", key_type=key_type), 3)
+    retry_until_ready(peer.call, FindCoordinatorRequest(key="bench", key_type=key_type), 3)

@@ -8,7 +8,7 @@ from crc32c import crc32c
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench.coordinators.traffic import TRANSACTION, find_coordinator, until_served
+from bench.coordinators.traffic import TRANSACTION, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
 from minikafka.experiments.lab.meters import Stopwatch
@@ -44,7 +44,7 @@ class Transactions(Scenario):
         with connect(broker) as peer:
             topic = Topic(peer, self.name)
             init = InitProducerIdRequest(transactional_id=self.name, transaction_timeout_ms=60_000)
-            producer = until_served(peer.call, init, 5)
+            producer = retry_until_ready(peer.call, init, 5)
             watch = Stopwatch([broker.pid])
             until = time.perf_counter() + ROUND_S
             while time.perf_counter() < until:
@@ -52,9 +52,9 @@ class Transactions(Scenario):
                 end.producer_id = producer.producer_id
                 end.producer_epoch = producer.producer_epoch
                 _set_producer(batch, end.producer_id, end.producer_epoch)
-                until_served(topic.produce, batch, transactional_id=self.name)
+                retry_until_ready(topic.produce, batch, transactional_id=self.name)
                 started = time.perf_counter()
-                producer = until_served(peer.call, end, 5)
+                producer = retry_until_ready(peer.call, end, 5)
                 commits_ms.append((time.perf_counter() - started) * 1000)
             usage = watch.read()
         return {

@@ -38,7 +38,7 @@ class Client(Protocol):
     """A client program and the work that it does in each round."""
 
     @property
-    def reads_along(self) -> bool:
+    def has_consumers(self) -> bool:
         """Whether consumers read the records while they are being written."""
 
     @property
@@ -68,7 +68,7 @@ class FranzGo:
     time_first_records: bool = False
 
     @property
-    def reads_along(self) -> bool:
+    def has_consumers(self) -> bool:
         return self.consumers > 0
 
     @property
@@ -98,7 +98,7 @@ class Librdkafka:
     """One unthrottled confluent-kafka producer that sends keyed random values of varying size."""
 
     records: int
-    reads_along = False
+    has_consumers = False
 
     @property
     def written_bytes(self) -> int:
@@ -119,7 +119,7 @@ class PerfTest:
 
     records: int
     record_bytes: int
-    reads_along = False
+    has_consumers = False
 
     @property
     def written_bytes(self) -> int:

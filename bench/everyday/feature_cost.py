@@ -37,11 +37,11 @@ def run_feature_cost(
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    loads, left_out = runnable(
+    loads, skipped = runnable(
         [each for each in loads if not options.only or each.name in options.only]
     )
-    if left_out:
-        sys.exit("\n".join(left_out))
+    if skipped:
+        sys.exit("\n".join(skipped))
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
         contest = comparison(contestants, options.rounds, Path(scratch))
         try:

@@ -20,7 +20,7 @@ _MAX_VALUE_BYTES = 4000
 _SIZE_DEVIATION = 0.6
 
 _FIRST_RECORDS = 100
-_PATIENCE_S = 60
+_TIMEOUT_S = 60
 
 
 def _value(random: Random) -> bytes:
@@ -28,7 +28,7 @@ def _value(random: Random) -> bytes:
     return random.randbytes(min(_MAX_VALUE_BYTES, round(size)))
 
 
-def _refused(error: KafkaError | None, _message: Message) -> None:
+def _exit_on_error(error: KafkaError | None, _message: Message) -> None:
     if error is not None:
         sys.exit(f"a record could not be delivered: {error}")
 
@@ -44,8 +44,8 @@ def _send(
                 break
             except BufferError:
                 producer.poll(0.001)
-    if producer.flush(_PATIENCE_S):
-        sys.exit(f"timed out after {_PATIENCE_S} s waiting for the last acknowledgements")
+    if producer.flush(_TIMEOUT_S):
+        sys.exit(f"timed out after {_TIMEOUT_S} s waiting for the last acknowledgements")
 
 
 def main(bootstrap: str, topic: str, count: int) -> None:
@@ -54,7 +54,7 @@ def main(bootstrap: str, topic: str, count: int) -> None:
     keys = [b"account-%d" % random.randrange(_KEY_COUNT) for _ in range(_KEY_COUNT)]
     values = [_value(random) for _ in range(_VALUE_COUNT)]
     # Report only errors, because a Python callback per acknowledgement would slow the producer.
-    reports = {"on_delivery": _refused, "delivery.report.only.error": True}
+    reports = {"on_delivery": _exit_on_error, "delivery.report.only.error": True}
     producer = Producer({"bootstrap.servers": bootstrap, **reports})
     _send(producer, topic, keys, values, _FIRST_RECORDS)
     print("begin", flush=True)

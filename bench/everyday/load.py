@@ -54,11 +54,11 @@ class Load(ClusterScenario):
         self._topic_count = topic_count
         self._partition_count = partition_count
         self._numbers = count()
-        self._lasting_topics: dict[RunningCluster, list[str]] = {}
+        self._reused_topics: dict[RunningCluster, list[str]] = {}
         cpu = Figure(
             "cpu_us", "broker CPU", "µs/record", cpu_ratio_at_most, ratio_below=cpu_ratio_below
         )
-        if client.reads_along:
+        if client.has_consumers:
             self.figures = (
                 cpu,
                 Figure("p50_ms", "end-to-end latency, p50", "ms", latency_ratio_at_most),
@@ -69,12 +69,12 @@ class Load(ClusterScenario):
             self.figures = (cpu, rate)
 
     def prepare(self, cluster: RunningCluster) -> None:
-        if self.client.reads_along:
-            self._lasting_topics[cluster] = self._create_topics(cluster)
+        if self.client.has_consumers:
+            self._reused_topics[cluster] = self._create_topics(cluster)
 
     def run(self, cluster: RunningCluster) -> Figures:
         """Run one round. Raises `LoadFailed` if a client fails or record counts differ."""
-        topics = self._lasting_topics.get(cluster) or self._create_topics(cluster)
+        topics = self._reused_topics.get(cluster) or self._create_topics(cluster)
         before = end_offsets(cluster, topics)
         try:
             outcome = self.client.run(cluster, before)
@@ -83,12 +83,12 @@ class Load(ClusterScenario):
             node = cluster.nodes[0]
             where = f"{self.name} on {node.software.value} ({node.directory.parent.name})"
             raise LoadFailed(f"{where}: {error}") from None
-        if cluster not in self._lasting_topics:
+        if cluster not in self._reused_topics:
             delete_topics(cluster, *topics)
         return figures_of(outcome)
 
     def finish(self, cluster: RunningCluster) -> None:
-        if topics := self._lasting_topics.pop(cluster, None):
+        if topics := self._reused_topics.pop(cluster, None):
             delete_topics(cluster, *topics)
 
     def _create_topics(self, cluster: RunningCluster) -> list[str]:
@@ -116,13 +116,13 @@ def figures_of(outcome: Outcome) -> Figures:
 def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
     """Return the loads whose clients can be installed, and messages that explain the others."""
     one_of_each = {type(load.client): load.client for load in loads}
-    lacks = {kind: client.install() for kind, client in one_of_each.items()}
-    sentences = [
-        f"Skipping {_names(load for load in loads if type(load.client) is kind)} because {lack}."
-        for kind, lack in lacks.items()
-        if lack is not None
+    problems = {kind: client.install() for kind, client in one_of_each.items()}
+    messages = [
+        f"Skipping {_names(load for load in loads if type(load.client) is kind)} because {problem}."
+        for kind, problem in problems.items()
+        if problem is not None
     ]
-    return [load for load in loads if lacks[type(load.client)] is None], sentences
+    return [load for load in loads if problems[type(load.client)] is None], messages
 
 
 def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:

@@ -90,7 +90,7 @@ class Program:
     """A client process and the temporary file that captures its standard error."""
 
     process: subprocess.Popen[str]
-    complaints: IO[str]
+    stderr_file: IO[str]
 
     def line_with(self, text: str) -> str:
         """Return the next line of output that contains `text`.
@@ -106,22 +106,22 @@ class Program:
     def failure(self) -> LoadFailed:
         """Wait for the process to exit, and return an error with the end of its standard error."""
         code = self.process.wait()
-        self.complaints.seek(0)
-        said = self.complaints.read()[-2000:].strip()
-        return LoadFailed(f"the client exited with status {code}: {said}")
+        self.stderr_file.seek(0)
+        stderr = self.stderr_file.read()[-2000:].strip()
+        return LoadFailed(f"the client exited with status {code}: {stderr}")
 
 
 @contextmanager
 def running(command: Sequence[str]) -> Iterator[Program]:
     """Run the command as a child process, and kill it when the block exits."""
     with (
-        tempfile.TemporaryFile("w+") as complaints,
+        tempfile.TemporaryFile("w+") as stderr_file,
         subprocess.Popen(
-            command, stdout=subprocess.PIPE, stderr=complaints, text=True, cwd=PROJECT
+            command, stdout=subprocess.PIPE, stderr=stderr_file, text=True, cwd=PROJECT
         ) as process,
     ):
         try:
-            yield Program(process, complaints)
+            yield Program(process, stderr_file)
         finally:
             process.kill()
 

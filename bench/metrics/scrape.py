@@ -45,8 +45,8 @@ def _fill(broker: RunningBroker) -> None:
         def are_committed(first: int) -> bool:
             for number in range(first, first + _PIPELINED):
                 peer.send(_commit(number), 8)
-            answers = [peer.receive() for _ in range(_PIPELINED)]
-            return not any(each.topics[0].partitions[0].error_code for each in answers)
+            responses = [peer.receive() for _ in range(_PIPELINED)]
+            return not any(each.topics[0].partitions[0].error_code for each in responses)
 
         for first in range(0, GROUPS, _PIPELINED):
             until(partial(are_committed, first))

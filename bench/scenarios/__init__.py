@@ -2,7 +2,7 @@
 
 from bench.scenario import Scenario
 from bench.scenarios.compaction import Compaction
-from bench.scenarios.connections import Announced, Idle, NonDraining
+from bench.scenarios.connections import AnnouncedRequests, IdleConnections, NonDraining
 from bench.scenarios.fetch import FetchLog
 from bench.scenarios.produce import AckLatency, ProduceBatches, SmallRequests
 from bench.scenarios.start import Start
@@ -15,9 +15,9 @@ def all_scenarios() -> list[Scenario]:
     """Create all scenarios. The default scenarios take about three minutes in `make bench`."""
     usual = [
         Start(),
-        Idle(connections=1000),
+        IdleConnections(connections=1000),
         NonDraining(consumers=4, unread_bytes=48 * MIB),
-        Announced(peers=4, announced_bytes=100 * MIB),
+        AnnouncedRequests(peers=4, announced_bytes=100 * MIB),
         ProduceBatches("produce-16k", record_bytes=KIB, records=16, round_bytes=200_000_000),
         AckLatency(requests=4_000),
         FetchLog("fetch-1m", fetch_bytes=MIB, round_bytes=1_200_000_000),

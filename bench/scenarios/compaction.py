@@ -18,6 +18,7 @@ from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario
 from bench.scenarios.produce import wait_until_removed
 from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -26,7 +27,7 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 
 TOPIC_RESOURCE = 2
 SET = 0
-PATIENCE_S = 120
+TIMEOUT_S = 120
 LATENCY_PROBES = 1_000
 FLOOR_READ_BYTES = 1 << 16
 
@@ -176,11 +177,11 @@ class Compaction(Scenario):
             resource = AlterConfigsResource(
                 resource_type=TOPIC_RESOURCE, resource_name=topic, configs=configs
             )
-            answer = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-        assert answer.responses[0].error_code == 0
+            response = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
+        assert response.responses[0].error_code == ErrorCode.NONE
         began = time.perf_counter()
         while not checkpoint.exists() or done not in checkpoint.read_text():
-            assert time.perf_counter() < began + PATIENCE_S, f"{topic} was not compacted in time"
+            assert time.perf_counter() < began + TIMEOUT_S, f"{topic} was not compacted in time"
             meanwhile()
         return time.perf_counter() - began
 

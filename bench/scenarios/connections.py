@@ -14,7 +14,7 @@ from minikafka.experiments.lab.meters import resident_mb
 SETTLE_S = 0.7
 
 
-class Idle(Scenario):
+class IdleConnections(Scenario):
     """Opens connections that send one ApiVersions request and then stay idle."""
 
     name = "idle-connections"
@@ -29,16 +29,16 @@ class Idle(Scenario):
     def run(self, broker: RunningBroker) -> Figures:
         hello = request(API_VERSIONS, 0, b"")
         # The first request loads code, which must not count as memory per connection.
-        _greet(broker, hello)
+        _connect_and_request(broker, hello)
         before_mb = resident_mb([broker.pid])
-        peers = [_greet(broker, hello) for _ in range(self.connections)]
+        peers = [_connect_and_request(broker, hello) for _ in range(self.connections)]
         time.sleep(SETTLE_S)
         grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(peers)
         return {"rss_kb_each": grown_kb / self.connections}
 
 
-class Announced(Scenario):
+class AnnouncedRequests(Scenario):
     """Opens connections that announce a huge Produce request but send only its header."""
 
     name = "announced"
@@ -98,11 +98,11 @@ class NonDraining(Scenario):
         return {"rss_kb_each": grown_kb / self.consumers}
 
 
-def _greet(broker: RunningBroker, hello: bytes) -> socket.socket:
+def _connect_and_request(broker: RunningBroker, hello: bytes) -> socket.socket:
     peer = client.connect(broker.host, broker.port)
     peer.sendall(hello)
     if not peer.recv(65_536):
-        raise client.BrokerAnswer("the broker closed the connection")
+        raise client.UnexpectedResponse("the broker closed the connection")
     return peer
 
 

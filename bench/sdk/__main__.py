@@ -34,7 +34,7 @@ SENDS_PER_ROUND = 1_000
 CONFLUENT = "confluent-kafka"
 
 
-class Way(NamedTuple):
+class ClientVariant(NamedTuple):
     """A client and the API through which it produces or consumes.
 
     A slow producer sends only the fraction `share` of the records.
@@ -47,20 +47,23 @@ class Way(NamedTuple):
 
 
 PRODUCERS = {
-    "SDK `send`": Way(produce.send, goal=1.3),
-    CONFLUENT: Way(produce.confluent),
-    f"{CONFLUENT}, default settings": Way(partial(produce.confluent, defaults=True)),
-    "SDK `send_many`": Way(produce.send_many),
-    "aiokafka": Way(produce.aiokafka, 0.1),
+    "SDK `send`": ClientVariant(produce.send, goal=1.3),
+    CONFLUENT: ClientVariant(produce.confluent),
+    f"{CONFLUENT}, default settings": ClientVariant(partial(produce.confluent, defaults=True)),
+    "SDK `send_many`": ClientVariant(produce.send_many),
+    "aiokafka": ClientVariant(produce.aiokafka, 0.1),
 }
-PRODUCERS_OF_UNIQUE_KEYS = {"SDK `send`": Way(produce.send), CONFLUENT: Way(produce.confluent)}
+PRODUCERS_OF_UNIQUE_KEYS = {
+    "SDK `send`": ClientVariant(produce.send),
+    CONFLUENT: ClientVariant(produce.confluent),
+}
 CONSUMERS = {
-    "SDK `async for`": Way(consume.async_for, goal=1.0),
-    CONFLUENT: Way(consume.confluent),
-    f"{CONFLUENT}, default settings": Way(partial(consume.confluent, defaults=True)),
-    "SDK `batches()`": Way(consume.batches),
-    "SDK `batches()`, only `values()`": Way(partial(consume.batches, values_only=True)),
-    "aiokafka": Way(consume.aiokafka),
+    "SDK `async for`": ClientVariant(consume.async_for, goal=1.0),
+    CONFLUENT: ClientVariant(consume.confluent),
+    f"{CONFLUENT}, default settings": ClientVariant(partial(consume.confluent, defaults=True)),
+    "SDK `batches()`": ClientVariant(consume.batches),
+    "SDK `batches()`, only `values()`": ClientVariant(partial(consume.batches, values_only=True)),
+    "aiokafka": ClientVariant(consume.aiokafka),
 }
 
 
@@ -106,10 +109,15 @@ async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator
 
 
 async def cpu_rows(
-    what: str, ways: Mapping[str, Way], bootstrap: str, rounds: int, *, unique_keys: bool = False
+    what: str,
+    variants: Mapping[str, ClientVariant],
+    bootstrap: str,
+    rounds: int,
+    *,
+    unique_keys: bool = False,
 ) -> list[Row]:
     """Measure each client's CPU time per record. The order of the clients rotates every round."""
-    names = list(ways)
+    names = list(variants)
     costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
         orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
@@ -118,10 +126,14 @@ async def cpu_rows(
             await produce.confluent(Workload(bootstrap, topic, orders))
             first = number % len(names)
             for name in names[first:] + names[:first]:
-                load = Workload(bootstrap, topic, orders[: int(RECORD_COUNT * ways[name].share)])
-                costs[name].append(await ways[name].measure(load))
+                load = Workload(
+                    bootstrap, topic, orders[: int(RECORD_COUNT * variants[name].share)]
+                )
+                costs[name].append(await variants[name].measure(load))
     return [
-        Row(what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, ways[name].goal)
+        Row(
+            what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, variants[name].goal
+        )
         for name, us in costs.items()
     ]
 

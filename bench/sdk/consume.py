@@ -12,7 +12,7 @@ from confluent_kafka import TopicPartition
 from bench.sdk.workload import PARTITION_COUNT, Workload, start_stopwatch, us_per_record
 from minikafka_client import Consumer
 
-_AT_ONCE = 500
+_RECORDS_PER_CALL = 500
 
 
 async def _iterate(consumer: AsyncIterable[Any], count: int) -> float:
@@ -75,7 +75,7 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
     watch = start_stopwatch()
     consumer.assign([TopicPartition(load.topic, number, 0) for number in range(PARTITION_COUNT)])
     while seen < count:
-        messages = consumer.consume(min(_AT_ONCE, count - seen), timeout=1.0)
+        messages = consumer.consume(min(_RECORDS_PER_CALL, count - seen), timeout=1.0)
         for message in messages:
             _ = message.key(), message.value(), message.headers()
         seen += len(messages)

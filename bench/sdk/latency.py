@@ -21,7 +21,7 @@ _KEY = b"customer-12345"
 _HEADERS = [("sent", b"1700000000000000")]
 _WARM_UP = 500
 _RECORDS_PER_S = 1_000
-_RECORDS_PER_TURN = 100
+_RECORDS_PER_CHUNK = 100
 _WORK_S = 0.0003
 
 Sends = dict[str, Callable[[], Awaitable[object]]]
@@ -69,11 +69,11 @@ async def on_a_busy_loop(sends: Sends, count: int) -> Waits:
     """
     waits: Waits = {name: [] for name in sends}
     other_work = asyncio.create_task(_work())
-    for _ in range(count // _RECORDS_PER_TURN):
+    for _ in range(count // _RECORDS_PER_CHUNK):
         for name, send in sends.items():
             began = time.perf_counter()
             async with asyncio.TaskGroup() as tasks:
-                for number in range(_RECORDS_PER_TURN):
+                for number in range(_RECORDS_PER_CHUNK):
                     if (early_s := began + number / _RECORDS_PER_S - time.perf_counter()) > 0:
                         await asyncio.sleep(early_s)
                     tasks.create_task(_timed(send, waits[name]))

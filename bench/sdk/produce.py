@@ -19,8 +19,8 @@ async def send(load: Workload) -> float:
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(topic, b"{}")
         watch = start_stopwatch()
-        for turn in load.turns():
-            for key, value, sent in turn:
+        for chunk in load.chunks():
+            for key, value, sent in chunk:
                 producer.send(topic, value, key=key, headers=[("sent", sent)])
             await producer.ready()
         await producer.flush()
@@ -68,8 +68,8 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
     producer.produce(topic, b"{}")
     _flush(producer)
     watch = start_stopwatch()
-    for turn in load.turns():
-        for key, value, sent in turn:
+    for chunk in load.chunks():
+        for key, value, sent in chunk:
             producer.produce(topic, value, key=key, headers=[("sent", sent)])
         producer.poll(0)
         if len(producer) > _QUEUED_AT_MOST:

@@ -13,7 +13,7 @@ from minikafka.experiments.lab.meters import Stopwatch
 PARTITION_COUNT = 12
 CUSTOMER_COUNT = 50_000
 _DISTINCT_VALUES = 4096
-_RECORDS_PER_TURN = 500
+_RECORDS_PER_CHUNK = 500
 
 Order = tuple[bytes, bytes, bytes]
 """A record's key, its value, and the value of its "sent" header."""
@@ -26,10 +26,10 @@ class Workload(NamedTuple):
     topic: str
     orders: list[Order]
 
-    def turns(self) -> Iterator[list[Order]]:
+    def chunks(self) -> Iterator[list[Order]]:
         """Yield the records in chunks. A producer lets its client do I/O between two chunks."""
-        for start in range(0, len(self.orders), _RECORDS_PER_TURN):
-            yield self.orders[start : start + _RECORDS_PER_TURN]
+        for start in range(0, len(self.orders), _RECORDS_PER_CHUNK):
+            yield self.orders[start : start + _RECORDS_PER_CHUNK]
 
 
 def order_json(random: Random, size_bytes: float) -> bytes:

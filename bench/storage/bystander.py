@@ -17,7 +17,7 @@ def bystander(ask: Callable[[], object]) -> Iterator[list[float]]:
     """
     context = get_context("fork")
     ours, theirs = context.Pipe()
-    process = context.Process(target=_keep_asking, args=(ask, theirs))
+    process = context.Process(target=_probe_until_stopped, args=(ask, theirs))
     process.start()
     theirs.close()
     waits: list[float] = []
@@ -32,12 +32,12 @@ def bystander(ask: Callable[[], object]) -> Iterator[list[float]]:
         process.join()
 
 
-def _keep_asking(ask: Callable[[], object], parent: Connection) -> None:
+def _probe_until_stopped(ask: Callable[[], object], parent: Connection) -> None:
     ask()
     parent.send("ready")
     waits = []
     while not parent.poll(PAUSE_S):
-        asked = time.perf_counter()
+        sent_at = time.perf_counter()
         ask()
-        waits.append((time.perf_counter() - asked) * 1000)
+        waits.append((time.perf_counter() - sent_at) * 1000)
     parent.send(waits)

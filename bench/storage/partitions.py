@@ -13,8 +13,9 @@ from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
 from bench.storage.bystander import bystander
 from minikafka.experiments.lab.meters import Stopwatch, resident_mb
+from minikafka.protocol.errors import ErrorCode
 
-ASKED = 200
+PRODUCE_COUNT = 200
 IDLE_S = 5.0
 
 
@@ -61,17 +62,17 @@ class Partitions(Scenario):
                 "rss_mb": resident_mb([broker.pid]),
                 "open_files": traffic.open_files(broker.pid),
             }
-            taken = []
-            for number in range(ASKED):
+            latencies_ms = []
+            for number in range(PRODUCE_COUNT):
                 topic = Topic(peer, names[number % len(names)])
-                asked = time.perf_counter()
-                answer = topic.produce(batch, partition=number * 37 % (last + 1))
-                taken.append((time.perf_counter() - asked) * 1000)
-                assert answer.error_code == 0
-            taken.sort()
+                sent_at = time.perf_counter()
+                response = topic.produce(batch, partition=number * 37 % (last + 1))
+                latencies_ms.append((time.perf_counter() - sent_at) * 1000)
+                assert response.error_code == ErrorCode.NONE
+            latencies_ms.sort()
             figures |= {
-                "produce_ms": statistics.median(taken),
-                "produce_p99_ms": taken[int(ASKED * 0.99)],
+                "produce_ms": statistics.median(latencies_ms),
+                "produce_p99_ms": latencies_ms[int(PRODUCE_COUNT * 0.99)],
                 "metadata_ms": statistics.median(
                     self._metadata_ms(peer, name) for name in names * (30 // len(names))
                 ),
@@ -103,9 +104,9 @@ class Partitions(Scenario):
         for name in names:
             traffic.create(peer, name, traffic.PARTITIONS_PER_TOPIC)
             with traffic.connect(broker) as other:
-                asked = time.perf_counter()
+                sent_at = time.perf_counter()
                 other.api_versions()
-                connecting_ms = max(connecting_ms, (time.perf_counter() - asked) * 1000)
+                connecting_ms = max(connecting_ms, (time.perf_counter() - sent_at) * 1000)
         last = traffic.PARTITIONS_PER_TOPIC - 1
         traffic.produce_when_ready(Topic(peer, names[-1]), last, batch_of(b"x" * 100))
         usage = watch.read()
@@ -116,9 +117,9 @@ class Partitions(Scenario):
         }
 
     def _metadata_ms(self, peer: Peer, name: str) -> float:
-        asked = time.perf_counter()
+        sent_at = time.perf_counter()
         traffic.metadata(peer, name)
-        return (time.perf_counter() - asked) * 1000
+        return (time.perf_counter() - sent_at) * 1000
 
     def _idle_cpu(self, broker: RunningBroker) -> float:
         watch = Stopwatch([broker.pid])
@@ -136,17 +137,17 @@ def restarted_s(broker: RunningBroker, names: list[str]) -> float:
     started = time.perf_counter()
     broker.start(traffic.TIMEOUT_S)
     for name in names:
-        until_answered(broker, name, traffic.PARTITIONS_PER_TOPIC)
+        wait_until_available(broker, name, traffic.PARTITIONS_PER_TOPIC)
     return time.perf_counter() - started
 
 
-def until_answered(broker: RunningBroker, name: str, count: int) -> None:
+def wait_until_available(broker: RunningBroker, name: str, count: int) -> None:
     """Wait until at least `count` partitions of the topic return an end offset above 0."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while True:
         try:
             with traffic.connect(broker) as peer:
-                while traffic.answered(peer, name, traffic.PARTITIONS_PER_TOPIC) < count:
+                while traffic.count_available(peer, name, traffic.PARTITIONS_PER_TOPIC) < count:
                     assert time.monotonic() < deadline, "some partitions did not become available"
                     time.sleep(0.005)
             return

@@ -7,7 +7,7 @@ from harness.peer import Topic, batch_of
 
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
-from bench.storage.partitions import until_answered
+from bench.storage.partitions import wait_until_available
 from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 PARTITIONS = traffic.PARTITIONS_PER_TOPIC
@@ -55,7 +55,7 @@ class Restart(Scenario):
     def _start(self, broker: RunningBroker) -> tuple[float, float]:
         started = time.perf_counter()
         broker.start(traffic.TIMEOUT_S, until_listed=False)
-        until_answered(broker, TOPIC, 1)
+        wait_until_available(broker, TOPIC, 1)
         first_s = time.perf_counter() - started
-        until_answered(broker, TOPIC, PARTITIONS)
+        wait_until_available(broker, TOPIC, PARTITIONS)
         return first_s, time.perf_counter() - started

@@ -7,6 +7,7 @@ from typing import Any
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -29,8 +30,8 @@ def create(peer: Peer, name: str, partitions: int, replicas: int = 1) -> None:
     """Send a CreateTopics request. The broker may still be creating the logs when this returns."""
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
     request = CreateTopicsRequest(topics=[topic], timeout_ms=int(TIMEOUT_S * 1000))
-    (answer,) = peer.call(request, 7).topics
-    assert answer.error_code == 0, answer
+    (response,) = peer.call(request, 7).topics
+    assert response.error_code == ErrorCode.NONE, response
 
 
 def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
@@ -41,7 +42,7 @@ def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
         time.sleep(_RETRY_S)
 
 
-def answered(peer: Peer, topic: str, partitions: int) -> int:
+def count_available(peer: Peer, topic: str, partitions: int) -> int:
     """Return how many partitions report an end offset above 0 in one ListOffsets request."""
     asked = [
         ListOffsetsPartition(partition_index=index, timestamp=_LATEST)
@@ -50,8 +51,8 @@ def answered(peer: Peer, topic: str, partitions: int) -> int:
     request = ListOffsetsRequest(
         replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=asked)]
     )
-    (answer,) = peer.call(request, 7).topics
-    return sum(1 for found in answer.partitions if not found.error_code and found.offset > 0)
+    (response,) = peer.call(request, 7).topics
+    return sum(1 for found in response.partitions if not found.error_code and found.offset > 0)
 
 
 def metadata(peer: Peer, name: str) -> Any:

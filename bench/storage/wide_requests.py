@@ -18,7 +18,7 @@ from minikafka.protocol.messages.metadata import MetadataRequest
 
 TOPICS = 10
 REQUESTS = 1000
-TURNS = 2
+FETCH_VARIANTS = 2
 OTHER_VERSIONS = range(3, 12)
 """The Metadata versions to cycle through.
 
@@ -64,10 +64,10 @@ class WideRequests(Scenario):
         with traffic.connect(broker) as peer, traffic.connect(broker) as other:
             name = f"wide-{TOPICS - 1}"
             topic = Topic(peer, name, peer.describe_topic(name).topic_id)
-            requests = [_fetch(topic, turn) for turn in range(TURNS)]
+            requests = [_fetch(topic, variant) for variant in range(FETCH_VARIANTS)]
             for request in requests:
-                answers = peer.call(request, 16).responses[0].partitions
-                assert [each.partition_index for each in answers if each.records] == [500]
+                responses = peer.call(request, 16).responses[0].partitions
+                assert [each.partition_index for each in responses if each.records] == [500]
             frames = [framed(request, 16) for request in requests]
             self._fetch_bytes = _sizes(peer, frames[0])
             fetch_ms = _cpu_ms(broker, peer, frames)
@@ -91,13 +91,13 @@ class WideRequests(Scenario):
         return {"fetch_ms": fetch_ms, "metadata_ms": metadata_ms, "anew_ms": metadata_ms}
 
 
-def _fetch(topic: Topic, turn: int) -> FetchRequest:
+def _fetch(topic: Topic, variant: int) -> FetchRequest:
     """Build a Fetch request for all partitions of the topic, of which only one has new records.
 
-    `turn` changes that partition's offset and rotates the partition order, as librdkafka does.
+    `variant` changes that partition's offset and rotates the partition order, as librdkafka does.
     """
     indexes = range(traffic.PARTITIONS_PER_TOPIC)
-    offsets = dict.fromkeys([*indexes[turn:], *indexes[:turn]], 1) | {500: turn}
+    offsets = dict.fromkeys([*indexes[variant:], *indexes[:variant]], 1) | {500: variant}
     return fetch_request(topic.fetch_topic(offsets, 16), isolation_level=1)
 
 
@@ -116,11 +116,11 @@ def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[by
 
 
 def _waits_ms(
-    peer: Peer, frames: Sequence[bytes], ask_another: Callable[[], object]
+    peer: Peer, frames: Sequence[bytes], other_request: Callable[[], object]
 ) -> tuple[float, float]:
-    """Send the frames one at a time, while calling `ask_another` repeatedly.
+    """Send the frames one at a time, while calling `other_request` repeatedly.
 
-    Return the median latency of the frames and the longest duration of `ask_another`, in
+    Return the median latency of the frames and the longest duration of `other_request`, in
     milliseconds.
     """
     own_s, others_s = [], []
@@ -128,9 +128,9 @@ def _waits_ms(
         started = time.perf_counter()
         peer.socket.sendall(frame)
         while True:
-            asked = time.perf_counter()
-            ask_another()
-            others_s.append(time.perf_counter() - asked)
+            sent_at = time.perf_counter()
+            other_request()
+            others_s.append(time.perf_counter() - sent_at)
             if select.select([peer.socket], [], [], 0.001)[0]:
                 break
         peer.ask(b"")  # This sends nothing and only receives the response.

@@ -13,7 +13,6 @@ from statistics import median
 
 from harness import apache
 
-from bench.testing import unused_plugin
 from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.table import text_table
 
@@ -28,6 +27,25 @@ _GOALS_MS = {
     "twenty tests, including broker startup": 2000,
 }
 _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
+_OVERHEAD_ROUNDS = 100
+# Each run is forked after `import pytest`. That keeps the runs so short that the speed of the
+# machine hardly changes between them.
+_TIMED_RUNS = """
+import os, pytest, sys
+
+def run_s(paths, *options):
+    if not (pid := os.fork()):
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
+        sys.path += paths
+        os._exit(pytest.main(["test_nothing.py", *options]))
+    _, status, usage = os.wait4(pid, 0)
+    assert status == 0
+    return usage.ru_utime + usage.ru_stime
+
+ours = [os.path.abspath("ours")]
+rounds = range(int(sys.argv[1]))
+print([[run_s([]), run_s(ours, "-pno:minikafka"), run_s(ours)] for _ in rounds])
+"""
 
 
 def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
@@ -72,6 +90,25 @@ import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     return time.perf_counter() - began_s
 
 
+def _unused_plugin_overhead_ms() -> tuple[float, float]:
+    """Return the CPU time that the installed package adds to a run that uses no fixture.
+
+    The first value is measured with the plugin enabled, and the second with it disabled.
+    """
+    with tempfile.TemporaryDirectory() as project:
+        Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
+        install = [sys.executable, "-m", "pip", "install", "-qq", "--target"]
+        subprocess.run([*install, "theirs", "pytest"], cwd=project, check=True)
+        subprocess.run([*install, "ours", "--no-deps", str(_ROOT)], cwd=project, check=True)
+        command = [sys.executable, "-S", "-c", _TIMED_RUNS, str(_OVERHEAD_ROUNDS)]
+        environment = {"PYTHONPATH": f"{project}/theirs"}
+        rounds = json.loads(subprocess.check_output(command, cwd=project, env=environment))
+    return (
+        1000 * median(enabled - absent for absent, _, enabled in rounds),
+        1000 * median(disabled - absent for absent, disabled, _ in rounds),
+    )
+
+
 def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None) -> dict[str, str]:
     goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
     return {
@@ -105,7 +142,7 @@ def main() -> None:
             1000 * median(each[-1] for each in rounds),
         )
     )
-    added_ms, disabled_ms = unused_plugin.measure(_ROOT)
+    added_ms, disabled_ms = _unused_plugin_overhead_ms()
     rows.append(_row("CPU added to a run that uses no fixture", added_ms))
     rows.append(_row("CPU added to a run with `-p no:minikafka`", disabled_ms))
     print(table_markdown(text_table(rows)))

@@ -10,12 +10,12 @@ import pytest
 def pytest_collectstart(collector: pytest.Collector) -> None:
     """Print the time at which a test module is collected, when the kit starts loading a broker."""
     if isinstance(collector, pytest.Module):
-        _say("collected", time.time(), time.time())
+        _print_phase("collected", time.time(), time.time())
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    _say(report.when, report.start, report.stop)
+    _print_phase(report.when, report.start, report.stop)
 
 
-def _say(phase: str, start_s: float, stop_s: float) -> None:
+def _print_phase(phase: str, start_s: float, stop_s: float) -> None:
     print("\nstopwatch", json.dumps([phase, start_s, stop_s]))

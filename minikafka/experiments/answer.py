@@ -69,7 +69,7 @@ class Lines:
 
 
 @dataclass(frozen=True)
-class Messages:
+class SequenceDiagram:
     """A sequence diagram, drawn from a table with the `TRANSCRIPT` columns.
 
     A row without a receiver is drawn as a note.
@@ -81,7 +81,7 @@ class Messages:
 
 TRANSCRIPT = {"ms": "time (ms)", "sender": "from", "receiver": "to", "message": "message"}
 
-Chart = Bars | Lines | Messages
+Chart = Bars | Lines | SequenceDiagram
 
 
 @dataclass(frozen=True)

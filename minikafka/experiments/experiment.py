@@ -27,7 +27,7 @@ class Options:
         return 4 if self.full else 1
 
 
-class Venue(Enum):
+class Environment(Enum):
     """The environment in which a measurement runs. The value is its description in reports.
 
     Only `ANY_CLUSTER` measurements use the cluster given with `--bootstrap-server`.
@@ -50,7 +50,7 @@ class Measurement:
     """
 
     measure: Callable[[Options], Iterator[Row] | AsyncIterator[Row]]
-    venue: Venue
+    environment: Environment
     columns: Mapping[str, str]
     noisy: bool = False
     """Whether to run the measurement several times and report the medians."""
@@ -68,13 +68,13 @@ class Measurement:
 
 
 def measurement(
-    venue: Venue, columns: Mapping[str, str], *, noisy: bool = False
+    environment: Environment, columns: Mapping[str, str], *, noisy: bool = False
 ) -> Callable[[Callable[[Options], Iterator[Row] | AsyncIterator[Row]]], Measurement]:
     """Return a decorator that turns a generator of rows into a `Measurement`.
 
     `columns` maps the keys of the rows to their column headings.
     """
-    return lambda measure: Measurement(measure, venue, columns, noisy)
+    return lambda measure: Measurement(measure, environment, columns, noisy)
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ class Experiment:
     @property
     def runs_on_any_cluster(self) -> bool:
         """Whether at least one measurement can run on an existing cluster."""
-        return any(each.venue is Venue.ANY_CLUSTER for each in self.measurements)
+        return any(each.environment is Environment.ANY_CLUSTER for each in self.measurements)
 
     def duration_s(self, full: bool) -> int:
         """Return the estimated duration of a full or a quick run."""

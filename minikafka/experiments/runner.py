@@ -12,7 +12,7 @@ from typing import TextIO
 
 from minikafka import __version__
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Experiment, Measurement, Options, Venue
+from minikafka.experiments.experiment import Environment, Experiment, Measurement, Options
 from minikafka.experiments.lab.meters import OtherLoad, describe_machine, now_s
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Row, median_rows
@@ -85,7 +85,7 @@ def run_experiment(experiment: Experiment, options: Options, on_row: Callable[[]
     rows = {}
     for each in experiment.measurements:
         # Keep the clients' warnings for an existing cluster, where no faults are injected.
-        is_given = options.bootstrap is not None and each.venue is Venue.ANY_CLUSTER
+        is_given = options.bootstrap is not None and each.environment is Environment.ANY_CLUSTER
         with nullcontext() if is_given else _without_logging():
             rounds = [_round(each, options, on_row) for _ in range(each.round_count(options.full))]
             rows[each.name] = median_rows(rounds)

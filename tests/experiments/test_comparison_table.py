@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from bench import report
-from bench.comparison import BASELINE, FLOOR, is_warm, turns
+from bench.comparison import BASELINE, FLOOR, is_warm, round_order
 from bench.scenario import Figure
 from minikafka.experiments.report.markdown import table_markdown
 
@@ -23,7 +23,7 @@ SCENARIO = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio
         ([1, 1, 1], [0, 0, 0], [], "–", "?"),
     ],
 )
-def test_ratios_are_of_each_round(own, other, floor, ratio, goal):
+def test_ratio_is_the_median_of_per_round_ratios(own, other, floor, ratio, goal):
     columns = {"own": own, "other": other, FLOOR: floor}
     results = {"load": {name: [{"cpu": cpu} for cpu in of] for name, of in columns.items()}}
     lines = table_markdown(report.table([SCENARIO], results, ["own", "other"])).splitlines()
@@ -33,15 +33,15 @@ def test_ratios_are_of_each_round(own, other, floor, ratio, goal):
 
 
 def test_the_subject_runs_between_floor_and_reference():
-    orders = [turns(["own", "other"], number) for number in range(2)]
+    orders = [round_order(["own", "other"], number) for number in range(2)]
     assert orders == [[FLOOR, "own", "other"], ["other", "own", FLOOR]]
 
 
 def test_the_subject_runs_between_baseline_and_reference():
-    assert turns(["own", "other", BASELINE], 0) == [FLOOR, BASELINE, "own", "other"]
+    assert round_order(["own", "other", BASELINE], 0) == [FLOOR, BASELINE, "own", "other"]
 
 
-def test_a_baseline_has_its_own_ratio_and_no_part_in_promises():
+def test_baseline_gets_a_ratio_column_but_does_not_affect_goals():
     results = {"load": {"own": [{"cpu": 4}], "other": [{"cpu": 10}], BASELINE: [{"cpu": 5}]}}
     (row,) = report.rows([SCENARIO], results, ["own", "other", BASELINE])
     assert (row["ratio"], row["to baseline"], row["goal"]) == ("0.4", "0.8", "≤ 0.5 × ok")
@@ -49,7 +49,7 @@ def test_a_baseline_has_its_own_ratio_and_no_part_in_promises():
     assert (row["ratio"], row["goal"]) == ("0.8", "")
 
 
-def test_a_draw_is_not_below_the_reference():
+def test_equal_results_miss_a_goal_of_below_the_reference():
     scenario = SimpleNamespace(name="load", figures=(Figure("cpu", "CPU", "s", ratio_below=1.0),))
     results = {"load": {"own": [{"cpu": 4}], "other": [{"cpu": 4}]}}
     assert report.missed([scenario], results, ["own", "other"]) == 1
@@ -59,5 +59,5 @@ def test_a_draw_is_not_below_the_reference():
     ("shares", "warm"),
     [([0.01], False), ([0.4, 0.01], False), ([0.01, 0.01, 0.2], False), ([0.4, 0.03, 0.01], True)],
 )
-def test_one_quiet_round_does_not_make_a_jvm_warm(shares, warm):
+def test_jvm_is_warm_only_after_two_rounds_with_little_compilation(shares, warm):
     assert is_warm(shares) is warm

@@ -6,7 +6,7 @@ import pytest
 from harness.broker import PROJECT, Software
 
 from bench.__main__ import contestants, selected
-from bench.acls.rights import all_acls
+from bench.acls.bindings import all_acls
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE
 from bench.everyday import all_loads
@@ -23,7 +23,7 @@ def names(scenarios):
     return [each.name for each in scenarios]
 
 
-def test_loads_are_chosen_by_prefix_or_all_together():
+def test_only_selects_loads_by_prefix_or_by_group_name():
     loads, others = selected(["orders", "start"])
     assert names(loads) == ["orders-plain", "orders-lz4", "orders-rf3"]
     assert names(others) == ["start"]
@@ -31,39 +31,39 @@ def test_loads_are_chosen_by_prefix_or_all_together():
     assert (names(loads), others) == (names(all_loads()), [])
 
 
-def test_the_loads_with_tls_run_only_when_they_are_named():
+def test_tls_loads_run_only_when_selected():
     loads, others = selected(["tls"])
     assert (names(loads), others) == (["tls-orders", "tls-services", "tls-bulk"], [])
     assert not set(names(loads)) & set(names(selected(None)[0]))
 
 
-def test_there_are_a_thousand_different_acls():
+def test_acl_benchmark_defines_1000_distinct_acls():
     assert len(set(map(repr, all_acls()))) == len(all_acls()) == 1_000
 
 
-def test_a_baseline_replaces_the_reference_unless_one_is_named():
+def test_baseline_replaces_the_default_reference():
     assert list(contestants("minikafka", None, PROJECT)) == ["minikafka", BASELINE]
     three = contestants("minikafka", "minikafka", PROJECT)
     assert list(three) == ["minikafka", "minikafka again", BASELINE]
 
 
-def test_without_go_its_loads_are_named_and_the_others_remain(monkeypatch, tmp_path):
+def test_franz_go_loads_are_skipped_with_a_message_if_go_is_missing(monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     go = FranzGo(1, 0, records=1)
-    loads, left_out = runnable([Load("a", go), Load("b", Librdkafka(1)), Load("c", go)])
+    loads, skipped = runnable([Load("a", go), Load("b", Librdkafka(1)), Load("c", go)])
     assert names(loads) == ["b"]
-    assert left_out == ["Skipping a, c because franz-go needs Go, which is not installed."]
+    assert skipped == ["Skipping a, c because franz-go needs Go, which is not installed."]
 
 
 @pytest.mark.parametrize(
     ("stored", "unread", "surplus"), [(9, 0, 0), (11, 0, 0), (10, 1, 0), (10, 0, 1), (10, 1, 1)]
 )
-def test_records_that_do_not_add_up_end_the_run(stored, unread, surplus):
+def test_mismatched_record_counts_fail_the_run(stored, unread, surplus):
     with pytest.raises(LoadFailed, match=f"10 records were acknowledged and {stored} stored"):
         Outcome(Usage(0, 0, 0), 10, 8, unread, surplus).verify(stored)
 
 
-def test_a_client_that_fails_is_quoted():
+def test_client_failure_reports_exit_status_and_stderr():
     with (
         running(["sh", "-c", "echo no broker >&2; exit 3"]) as program,
         pytest.raises(LoadFailed, match="exited with status 3: no broker"),
@@ -71,13 +71,13 @@ def test_a_client_that_fails_is_quoted():
         program.line_with("begin")
 
 
-def test_cpu_is_per_measured_record_and_without_compiling():
+def test_cpu_per_record_counts_measured_records_and_excludes_jit_time():
     usage = Usage(elapsed_s=4.0, client_cpu_s=0.0, broker_cpu_s=3.0, compiling_s=1.0)
     figures = figures_of(Outcome(usage, acknowledged=1_200_000, measured=1_000_000))
     assert (figures["cpu_us"], figures["records_per_s"]) == (2.0, 250_000)
 
 
-def test_a_jvm_that_still_compiles_is_pointed_out():
+def test_cold_jvm_causes_a_warning():
     loads = [Load(name, Librdkafka(1)) for name in ("cold", "warm")]
     shares = {"cold": 0.3, "warm": 0.02}
     results = {name: {"jvm": [{"compiling_share": share}]} for name, share in shares.items()}
@@ -86,23 +86,23 @@ def test_a_jvm_that_still_compiles_is_pointed_out():
     assert cold_notices(loads[1:], results) == []
 
 
-class Located(Load):
+class LoadRecordingCheckouts(Load):
     """A load that also records the directory from which each broker imports minikafka."""
 
     def finish(self, cluster):
-        self.places.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())
+        self.checkouts.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())
 
 
-def test_a_load_runs_on_this_checkout_and_on_the_baseline_and_reaches_the_page(tmp_path):
+def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     checkout = tmp_path / "older"
     checkout.mkdir()
     (checkout / "minikafka").symlink_to(PROJECT / "minikafka")
-    load = Located("bulk", Librdkafka(records=2_000), 1.0)
-    load.places = []
+    load = LoadRecordingCheckouts("bulk", Librdkafka(records=2_000), 1.0)
+    load.checkouts = []
     competing = {"minikafka": Software.MINIKAFKA, BASELINE: Software.MINIKAFKA}
     comparison = ClusterComparison(competing, 1, tmp_path, checkout)
     comparison.run([load])
-    assert load.places == [PROJECT.resolve(), checkout.resolve()]
+    assert load.checkouts == [PROJECT.resolve(), checkout.resolve()]
 
     sections = [Section("Loads", "", [load])]
     page = comparison_page(sections, comparison.results, list(competing), "", None, ["No Go."])

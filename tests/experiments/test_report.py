@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 import pytest
 
 from minikafka.cli.main import main
-from minikafka.experiments.answer import Claim, Messages
+from minikafka.experiments.answer import Claim, SequenceDiagram
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
 from minikafka.experiments.report.markdown import index_markdown, page_markdown
@@ -33,7 +33,7 @@ def with_cells(result: Result, table: str, **cells: float) -> Result:
 
 
 @pytest.mark.parametrize("name", [each.name for each in EXPERIMENTS])
-def test_the_documented_page_is_what_its_run_gives(name: str) -> None:
+def test_committed_page_matches_the_page_generated_from_its_run(name: str) -> None:
     numbers = count(1)
     page = page_markdown(page_of(STORED[name]), lambda _: f"pictures/{name}-{next(numbers)}.svg")
     assert page == (DOCS / f"{name}.md").read_text(encoding="utf-8")
@@ -46,7 +46,7 @@ def test_the_index_lists_all_answers() -> None:
     assert index == (DOCS / "README.md").read_text(encoding="utf-8")
 
 
-def test_figures_that_contradict_the_answer_are_pointed_out_before_it() -> None:
+def test_contradicted_claim_causes_a_warning_above_the_answer() -> None:
     text = text_of(with_cells(STORED["acks"], "loss", lost=7))
     notice = text.index("contradict the following claim")
     assert (
@@ -63,14 +63,14 @@ def test_figures_that_contradict_the_answer_are_pointed_out_before_it() -> None:
 @pytest.mark.parametrize(
     ("name", "cores", "warns"), [("acks", 1.5, True), ("acks", 0.1, False), ("quorum", 1.5, False)]
 )
-def test_a_busy_machine_is_pointed_out_where_it_matters(
+def test_busy_machine_causes_a_warning_only_for_real_time_measurements(
     name: str, cores: float, warns: bool
 ) -> None:
     result = replace(STORED[name], run=replace(STORED[name].run, other_load_cores=cores))
     assert ("The machine was busy" in text_of(result)) == warns
 
 
-def test_what_could_not_be_measured_is_neither_confirmed_nor_drawn(tmp_path: Path) -> None:
+def test_unmeasured_figures_are_not_confirmed_or_charted(tmp_path: Path) -> None:
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()
     (result,) = load_results(EXPERIMENTS, tmp_path)
@@ -88,7 +88,7 @@ def test_stored_values_are_displayed_with_their_labels() -> None:
     assert "you get [0, 1]" in result.tables()[1].distinct("message")
     blocks = page_of(result).blocks
     tables = [each for each in blocks if isinstance(each, Table)]
-    diagrams = [each.table for each in blocks if isinstance(each, Messages)]
+    diagrams = [each.table for each in blocks if isinstance(each, SequenceDiagram)]
     assert diagrams == tables
     assert "assigned partitions [0, 1]" in tables[1].distinct("message")
 
@@ -112,7 +112,7 @@ def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "[]", '{"run": {}, "rows": {}}'])
-def test_a_damaged_result_is_named(
+def test_damaged_result_file_is_reported_with_the_command_to_rerun(
     content: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "acks.json").write_text(content)
@@ -120,7 +120,7 @@ def test_a_damaged_result_is_named(
     assert "run `minikafka bench run acks` again" in capsys.readouterr().err
 
 
-def test_the_flame_graph_shows_the_work_of_brokers_alone() -> None:
+def test_flame_graph_omits_the_supervisor_and_imports() -> None:
     loop = "main (main.py:1);Runner.run (asyncio/runners.py:86)"
     broker = f'process 2:"python broker-1.properties";{loop}'
     stacks = broker_stacks(
@@ -137,7 +137,7 @@ def test_the_flame_graph_shows_the_work_of_brokers_alone() -> None:
     }
 
 
-def test_claims_include_their_bounds() -> None:
+def test_claim_bounds_are_inclusive() -> None:
     figures = (0.9, 1, 2, 2.1, math.nan)
     assert [Claim("", each, 1, 2).holds for each in figures] == [False, True, True, False, None]
     assert Claim("", False).holds is False

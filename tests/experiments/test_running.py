@@ -15,11 +15,11 @@ import pytest
 from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Options, measurement
 from minikafka.experiments.lab.group import PROTOCOLS, Group
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.lab.target import open_target
-from minikafka.experiments.lab.world import TOPIC, World, simulate
 from minikafka.experiments.questions.producing.ordering import count_anomalies
 from minikafka.experiments.results import load_results
 from minikafka.experiments.runner import interrupt_on_termination, run_all
@@ -30,13 +30,13 @@ from minikafka_client import BrokerError
 Captured = pytest.CaptureFixture[str]
 
 
-def test_transcripts_bear_out_their_answers(tmp_path: Path, capsys: Captured) -> None:
+def test_simulated_transcripts_confirm_their_claims(tmp_path: Path, capsys: Captured) -> None:
     assert main(["bench", "run", "quorum", "who-assigns", "--strict", f"--results={tmp_path}"]) == 0
     assert capsys.readouterr().err.startswith("Running experiments in quick mode")
     assert len(load_results(EXPERIMENTS, tmp_path)) == 2
 
 
-def test_a_cluster_given_by_address_is_left_as_it_was(
+def test_experiment_leaves_an_existing_cluster_unchanged(
     tmp_path: Path, capsys: Captured, caplog: pytest.LogCaptureFixture
 ) -> None:
     with Cluster(config={"message.max.bytes": 100, "log.cleanup.policy": "compact"}) as kafka:
@@ -57,7 +57,9 @@ def test_a_cluster_given_by_address_is_left_as_it_was(
         assert list(kafka.topics()) == ["minikafka-bench-of-a-colleague"]
 
 
-async def test_records_that_fail_unawaited_are_one_error(caplog: pytest.LogCaptureFixture) -> None:
+async def test_failures_of_unawaited_records_raise_a_single_error(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     with Cluster() as kafka, kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
         async with (
             open_target(Options(bootstrap=kafka.bootstrap)) as target,
@@ -71,7 +73,7 @@ async def test_records_that_fail_unawaited_are_one_error(caplog: pytest.LogCaptu
     assert "failed" not in caplog.text
 
 
-async def test_a_topic_that_stays_is_named() -> None:
+async def test_error_names_the_topic_that_could_not_be_deleted() -> None:
     with Cluster() as kafka, kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
         with pytest.raises(ExperimentError) as raised:
             async with open_target(Options(bootstrap=kafka.bootstrap)) as target, target.topic():
@@ -86,7 +88,7 @@ def test_sigterm_leaves_no_broker_and_no_data(
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     pids: list[int] = []
 
-    @measurement(Venue.ANY_CLUSTER, {})
+    @measurement(Environment.ANY_CLUSTER, {})
     async def interrupted(options: Options) -> AsyncIterator[Row]:
         async with open_target(options) as target, target.topic() as topic:
             pids.extend(target.pids)
@@ -106,7 +108,7 @@ def test_sigterm_leaves_no_broker_and_no_data(
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "complaint"),
+    ("words", "code", "message"),
     [
         ("run ack", 2, "there is no experiment 'ack'; there are batching, acks"),
         ("run failures -b ADDRESS", 2, "failures must control its brokers"),
@@ -118,14 +120,14 @@ def test_sigterm_leaves_no_broker_and_no_data(
         ("profile --seconds 0", 2, "from 1 up"),
     ],
 )
-def test_what_cannot_work_is_refused(
-    words: str, code: int, complaint: str, tmp_path: Path, capsys: Captured
+def test_invalid_command_fails_with_an_explanation(
+    words: str, code: int, message: str, tmp_path: Path, capsys: Captured
 ) -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         words = words.replace("ADDRESS", f"127.0.0.1:{closed.getsockname()[1]}")
         assert main(["bench", *words.split(), f"--results={tmp_path}"]) == code
-    assert complaint in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 def test_the_list_names_every_experiment(capsys: Captured) -> None:
@@ -133,9 +135,9 @@ def test_the_list_names_every_experiment(capsys: Captured) -> None:
     assert {each.name for each in EXPERIMENTS} <= set(capsys.readouterr().out.split())
 
 
-def test_a_group_accounts_for_pauses_and_moves() -> None:
-    async def scenario(world: World) -> None:
-        group = Group(world, {TOPIC: 6})
+def test_simulated_group_tracks_unserved_time_and_moved_partitions() -> None:
+    async def scenario(cluster: SimulatedCluster) -> None:
+        group = Group(cluster, {TOPIC: 6})
         await group.form(dict.fromkeys("AB", PROTOCOLS["cooperative-sticky"]))
         await group.freeze("A", 2)
         assert await group.settle() == {"moved": 0, "idle_s": pytest.approx(3 * 2, abs=0.01)}

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from minikafka.experiments.lab.world import World
+from minikafka.experiments.lab.simulated_cluster import SimulatedCluster
 from minikafka_client import Consumer, TopicPartition
 
 PROTOCOLS: Final[Mapping[str, Mapping[str, Any]]] = {
@@ -22,7 +22,7 @@ DISRUPTION: Final = {
 
 _STABLE_AFTER_S: Final = 7.0
 """The group is stable after this time without changes. It exceeds both heartbeat intervals."""
-_RARE_FETCHES_MS: Final = 20_000
+_FETCH_WAIT_MS: Final = 20_000
 """A long fetch wait. Empty fetches of hundreds of members would otherwise slow the simulation."""
 
 
@@ -36,7 +36,7 @@ class Member:
     revoke_s: float
     partitions: set[TopicPartition] = field(default_factory=set)
     frozen: bool = False
-    expulsions: int = 0
+    removal_count: int = 0
     leaving: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -47,10 +47,12 @@ class Group:
     member is frozen or dead.
     """
 
-    def __init__(self, world: World, topics: Mapping[str, int], revoke_s: float = 1.0) -> None:
+    def __init__(
+        self, cluster: SimulatedCluster, topics: Mapping[str, int], revoke_s: float = 1.0
+    ) -> None:
         self.members: dict[str, Member] = {}
-        self._world = world
-        self._loop = world.loop
+        self._cluster = cluster
+        self._loop = cluster.loop
         self._topics = topics
         self._revoke_s = revoke_s
         self._tasks: dict[str, asyncio.Task[None]] = {}
@@ -65,7 +67,7 @@ class Group:
         `members` maps each member's name to its consumer options.
         """
         for topic, partitions in self._topics.items():
-            await self._world.create_topic(topic, partitions)
+            await self._cluster.create_topic(topic, partitions)
         for name, options in members.items():
             self.join(name, options)
         await self.settle()
@@ -131,7 +133,7 @@ class Group:
 
         async def lost(partitions: list[TopicPartition]) -> None:
             release(partitions)
-            member.expulsions += 1
+            member.removal_count += 1
 
         async def revoked(partitions: list[TopicPartition]) -> None:
             release(partitions)
@@ -140,12 +142,12 @@ class Group:
 
         # Avoid `async with`, because a killed process must not leave the group gracefully.
         consumer = Consumer(
-            self._world.bootstrap,
+            self._cluster.bootstrap,
             *self._topics,
             group="workers",
             start="earliest",
             auto_commit_ms=None,
-            fetch_max_wait_ms=_RARE_FETCHES_MS,
+            fetch_max_wait_ms=_FETCH_WAIT_MS,
             on_assigned=assigned,
             on_revoked=revoked,
             on_lost=lost,

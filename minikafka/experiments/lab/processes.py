@@ -29,13 +29,16 @@ async def local_brokers(
     as its only child, and exit when that child exits.
     """
     with TemporaryDirectory(prefix="minikafka-bench-") as directory:
-        words = [*wrapper, sys.executable, "-m", "minikafka", "up", "--dev", "--port=0"]
-        words += [f"--brokers={count}", f"--data={directory}"]
-        words += [f"--override={key}={value}" for key, value in settings.items()]
+        command = [*wrapper, sys.executable, "-m", "minikafka", "up", "--dev", "--port=0"]
+        command += [f"--brokers={count}", f"--data={directory}"]
+        command += [f"--override={key}={value}" for key, value in settings.items()]
         # A separate process group keeps the brokers alive after Ctrl-C, so that the experiment can
         # still delete its topics.
         process = await asyncio.create_subprocess_exec(
-            *words, stdout=asyncio.subprocess.PIPE, process_group=0, preexec_fn=_end_with_parent()
+            *command,
+            stdout=asyncio.subprocess.PIPE,
+            process_group=0,
+            preexec_fn=_exit_with_parent(),
         )
 
         def supervisor_pid() -> int:
@@ -46,7 +49,7 @@ async def local_brokers(
             yield await _read_addresses(process.stdout), child_pids(supervisor_pid())
         finally:
             if process.returncode is None:
-                _stop_at_once(supervisor_pid())
+                _kill_brokers(supervisor_pid())
             await process.communicate()
 
 
@@ -58,14 +61,14 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
     raise ExperimentError("`minikafka up` exited before the local brokers were listening")
 
 
-def _stop_at_once(supervisor_pid: int) -> None:
+def _kill_brokers(supervisor_pid: int) -> None:
     """Send the supervisor two signals, which makes it kill the brokers without flushing data."""
     with suppress(ProcessLookupError):
         os.kill(supervisor_pid, signal.SIGTERM)
         os.kill(supervisor_pid, signal.SIGHUP)
 
 
-def _end_with_parent() -> Callable[[], object] | None:
+def _exit_with_parent() -> Callable[[], object] | None:
     """Return a `preexec_fn` that makes the child receive SIGTERM when this process dies.
 
     Return None on systems other than Linux.

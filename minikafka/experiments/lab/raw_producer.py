@@ -4,7 +4,7 @@ from typing import Final, Self
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.experiments.lab.world import TOPIC, World
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.init_producer_id import (
     InitProducerIdRequest,
@@ -32,9 +32,9 @@ class RawProducer:
         self._producer_id = producer_id
 
     @classmethod
-    async def connect(cls, world: World) -> Self:
+    async def connect(cls, cluster: SimulatedCluster) -> Self:
         """Connect to broker 1 and obtain a producer id."""
-        channel = await open_channel(world.host(1), PORT, client_id="raw", timeout_s=_TIMEOUT_S)
+        channel = await open_channel(cluster.host(1), PORT, client_id="raw", timeout_s=_TIMEOUT_S)
         request = InitProducerIdRequest(transactional_id=None)
         while (
             response := await channel.call(request, InitProducerIdResponse, _TIMEOUT_S)

@@ -13,7 +13,7 @@ from minikafka.runtime.entropy import random_source
 from minikafka_client import Admin, BrokerError, ClientError, Consumer, NewTopic, Producer
 
 _PREFIX: Final = "minikafka-bench-"
-_MOST_AT_ONCE: Final = 5_000
+_MAX_PARTITIONS_PER_REQUEST: Final = 5_000
 """The most partitions to create per request. A controller allows 10,000 records per operation."""
 _ALREADY_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.GROUP_ID_NOT_FOUND)
 _TOPIC_DEFAULTS: Final = {
@@ -23,7 +23,7 @@ _TOPIC_DEFAULTS: Final = {
     "compression.type": "producer",
 }
 """Kafka's default topic settings. The loads rely on them, and a cluster may override them."""
-_FREE_DISK_AT_ONCE: Final = {"log.segment.delete.delay.ms": "0"}
+_DELETE_FILES_IMMEDIATELY: Final = {"log.segment.delete.delay.ms": "0"}
 
 
 @dataclass(frozen=True)
@@ -64,9 +64,9 @@ class Target:
         configs = {**_TOPIC_DEFAULTS, **(configs or {})}
         try:
             await self.admin.create_topic(
-                NewTopic(name, min(partitions, _MOST_AT_ONCE), replicas, configs)
+                NewTopic(name, min(partitions, _MAX_PARTITIONS_PER_REQUEST), replicas, configs)
             )
-            if partitions > _MOST_AT_ONCE:
+            if partitions > _MAX_PARTITIONS_PER_REQUEST:
                 await self.admin.create_partitions(name, partitions)
             yield name
         finally:
@@ -102,7 +102,7 @@ async def open_target(
     async with AsyncExitStack() as stack:
         bootstrap, pids = options.bootstrap, list[int]()
         if bootstrap is None:
-            processes = local_brokers(brokers, {**_FREE_DISK_AT_ONCE, **(settings or {})})
+            processes = local_brokers(brokers, {**_DELETE_FILES_IMMEDIATELY, **(settings or {})})
             bootstrap, pids = await stack.enter_async_context(processes)
         admin = await stack.enter_async_context(Admin(bootstrap, **options.client_options))
         broker_ids = list(range(1, brokers + 1))

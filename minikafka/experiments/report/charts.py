@@ -11,7 +11,7 @@ import matplotlib
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from minikafka.experiments.answer import Bars, Chart, Lines, Messages
+from minikafka.experiments.answer import Bars, Chart, Lines, SequenceDiagram
 from minikafka.experiments.table import Table, cell_text
 
 _WIDTH_INCHES: Final = 4.4
@@ -38,7 +38,7 @@ def to_svg(chart: Chart) -> str:
                 height = _draw_bars(axes, chart) + _draw_legend(figure, chart)
             case Lines():
                 height = _draw_lines(axes, chart) + _draw_legend(figure, chart)
-            case Messages():
+            case SequenceDiagram():
                 height = _draw_messages(axes, chart.table)
         figure.set_size_inches(_WIDTH_INCHES, height)
         output = io.StringIO()

@@ -9,14 +9,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from minikafka.experiments.answer import Answer, Chart, Messages
-from minikafka.experiments.experiment import Measurement, Venue
+from minikafka.experiments.answer import Answer, Chart, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Measurement
 from minikafka.experiments.results import Result, Run
 from minikafka.experiments.table import Figure, Table
 
 TITLE: Final = "Questions about Kafka, answered by measurement"
 _BUSY_CORES: Final = 0.3
-_VERDICTS: Final = {True: "Confirmed", False: "CONTRADICTED", None: "Not measured"}
+_CLAIM_STATUS: Final = {True: "Confirmed", False: "CONTRADICTED", None: "Not measured"}
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,9 @@ def load_notices(other_load_cores: float | None) -> list[Notice]:
 def _answer(result: Result, answer: Answer) -> Iterator[Block]:
     for claim in answer.refuted:
         yield Notice(f"The results of this run contradict the following claim. {claim}")
-    if any(each.venue is not Venue.SIMULATION for each in result.experiment.measurements):
+    if any(
+        each.environment is not Environment.SIMULATION for each in result.experiment.measurements
+    ):
         yield from load_notices(result.run.other_load_cores)
     if any(claim.holds is None for claim in answer.claims):
         yield Notice(
@@ -101,7 +103,7 @@ def _answer(result: Result, answer: Answer) -> Iterator[Block]:
     charts = [
         replace(chart, table=chart.table.relabeled(result.experiment.labels))
         for chart in answer.charts
-        if isinstance(chart, Messages) or not math.isnan(chart.table.largest(chart.value))
+        if isinstance(chart, SequenceDiagram) or not math.isnan(chart.table.largest(chart.value))
     ]
     yield from charts[:1]
     for text in (answer.finding, answer.advice):
@@ -120,12 +122,12 @@ def _evidence(result: Result, answer: Answer) -> Iterator[Block]:
         yield _method(measurement, run)
         yield table.relabeled(experiment.labels)
     yield Heading("Claims checked against the measurements")
-    yield Items([f"{_VERDICTS[claim.holds]}: {claim}" for claim in answer.claims])
+    yield Items([f"{_CLAIM_STATUS[claim.holds]}: {claim}" for claim in answer.claims])
     yield Heading("Reproducing the results")
-    words = ["minikafka", "bench", "run", experiment.name]
-    words += ["--full"] if run.full else []
-    words += ["--bootstrap-server", run.bootstrap] if run.bootstrap else []
-    yield Code(shlex.join(words), "sh")
+    command = ["minikafka", "bench", "run", experiment.name]
+    command += ["--full"] if run.full else []
+    command += ["--bootstrap-server", run.bootstrap] if run.bootstrap else []
+    yield Code(shlex.join(command), "sh")
     load = "unknown" if run.other_load_cores is None else f"{run.other_load_cores:.1f} cores"
     yield (
         f"This run was recorded on {run.date} with minikafka {run.version} and took "
@@ -134,12 +136,12 @@ def _evidence(result: Result, answer: Answer) -> Iterator[Block]:
 
 
 def _method(measurement: Measurement, run: Run) -> str:
-    venue = measurement.venue.value
-    if run.bootstrap and measurement.venue is Venue.ANY_CLUSTER:
-        venue = f"This was measured in real time on the cluster at `{run.bootstrap}`."
+    environment = measurement.environment.value
+    if run.bootstrap and measurement.environment is Environment.ANY_CLUSTER:
+        environment = f"This was measured in real time on the cluster at `{run.bootstrap}`."
     count = measurement.round_count(run.full)
     rounds = f"Each figure is the median of {count} rounds." if measurement.noisy else ""
-    return _one_line(f"{measurement.measure.__doc__ or ''} {venue} {rounds}")
+    return _one_line(f"{measurement.measure.__doc__ or ''} {environment} {rounds}")
 
 
 def _one_line(text: str) -> str:

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
-from minikafka.experiments.lab.probes import IMPATIENT, Operator, Writer
-from minikafka.experiments.lab.world import World, simulate
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
+from minikafka.experiments.lab.probes import SHORT_TIMEOUT, Operator, Writer
+from minikafka.experiments.lab.simulated_cluster import SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table
 
 _SAFE: Final = {"min.insync.replicas": "2"}
@@ -15,17 +15,19 @@ _OUTAGE_S: Final = 20
 _SAMPLE_S: Final = 0.1
 
 
-def _lose_quorum(world: World) -> None:
-    for node_id in world.controller_ids[:2]:
-        world.nodes[node_id].crash(power=True)
+def _lose_quorum(cluster: SimulatedCluster) -> None:
+    for node_id in cluster.controller_ids[:2]:
+        cluster.nodes[node_id].crash(power=True)
 
 
-_FAULTS: Final[Mapping[str, Callable[[World], None]]] = {
-    "leader shut down": lambda world: world.nodes[1].stop(),
-    "leader killed": lambda world: world.nodes[1].crash(power=False),
-    "leader loses power": lambda world: world.nodes[1].crash(power=True),
-    "controller killed": lambda world: world.nodes[world.active_controller()].crash(power=False),
-    "controller loses power": lambda world: world.nodes[world.active_controller()].crash(
+_FAULTS: Final[Mapping[str, Callable[[SimulatedCluster], None]]] = {
+    "leader shut down": lambda cluster: cluster.nodes[1].stop(),
+    "leader killed": lambda cluster: cluster.nodes[1].crash(power=False),
+    "leader loses power": lambda cluster: cluster.nodes[1].crash(power=True),
+    "controller killed": lambda cluster: cluster.nodes[cluster.active_controller()].crash(
+        power=False
+    ),
+    "controller loses power": lambda cluster: cluster.nodes[cluster.active_controller()].crash(
         power=True
     ),
     "two controllers lose power": _lose_quorum,
@@ -33,7 +35,7 @@ _FAULTS: Final[Mapping[str, Callable[[World], None]]] = {
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "fault": "fault",
         "writes_s": "longest gap in writes (s)",
@@ -51,25 +53,25 @@ def outages(options: Options) -> Iterator[Row]:
     did not affect that client.
     """
     for fault in _FAULTS:
-        yield {"fault": fault, **simulate(_suffer, fault, topology="3+3")}
+        yield {"fault": fault, **simulate(_inject_fault, fault, topology="3+3")}
 
 
-async def _suffer(world: World, fault: str) -> Row:
-    await world.create_topic(configs=_SAFE)
-    writer, operator = Writer(world, "writer", 10, **IMPATIENT), Operator(world, "operator")
+async def _inject_fault(cluster: SimulatedCluster, fault: str) -> Row:
+    await cluster.create_topic(configs=_SAFE)
+    writer, operator = Writer(cluster, "writer", 10, **SHORT_TIMEOUT), Operator(cluster, "operator")
     await asyncio.sleep(2)
-    _FAULTS[fault](world)
+    _FAULTS[fault](cluster)
     await asyncio.sleep(_OUTAGE_S)
     return {
         "writes_s": writer.stop(),
         "changes_s": operator.stop(),
-        "leader": next(filter(world.led_by, world.broker_ids), -1),
-        "lost": writer.lost(await world.stored_values()),
+        "leader": next(filter(cluster.led_by, cluster.broker_ids), -1),
+        "lost": writer.lost(await cluster.stored_values()),
     }
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "client": "client",
         "writes_s": "longest gap in writes (s)",
@@ -87,24 +89,24 @@ def split(options: Options) -> Iterator[Row]:
     yield from simulate(_split, topology="3+3")
 
 
-async def _split(world: World) -> list[Row]:
-    await world.create_topic(configs=_SAFE)
+async def _split(cluster: SimulatedCluster) -> list[Row]:
+    await cluster.create_topic(configs=_SAFE)
     acks = {"old side, acks=1": 1, "old side, acks=all": "all", "new side, acks=all": "all"}
-    writers = [Writer(world, host, 10, acks=each, **IMPATIENT) for host, each in acks.items()]
-    old_side = [world.host(1), writers[0].host, writers[1].host]
+    writers = [Writer(cluster, host, 10, acks=each, **SHORT_TIMEOUT) for host, each in acks.items()]
+    old_side = [cluster.host(1), writers[0].host, writers[1].host]
     await asyncio.sleep(2)
     two_leaders_s = 0.0
-    with world.split(old_side, [host for host in world.loop.machines if host not in old_side]):
+    with cluster.split(old_side, [host for host in cluster.loop.machines if host not in old_side]):
         # Let the writers record the acknowledgements that arrived before the split.
         await asyncio.sleep(_SAMPLE_S)
         before = [len(writer.acknowledged) for writer in writers]
         for _ in range(round(_OUTAGE_S / _SAMPLE_S) - 1):
             await asyncio.sleep(_SAMPLE_S)
-            two_leaders_s += _SAMPLE_S * (len(list(filter(world.led_by, world.broker_ids))) > 1)
+            two_leaders_s += _SAMPLE_S * (len(list(filter(cluster.led_by, cluster.broker_ids))) > 1)
         during = [len(each.acknowledged) - n for each, n in zip(writers, before, strict=True)]
     await asyncio.sleep(10)
     gaps_s = [writer.stop() for writer in writers]
-    stored = await world.stored_values()
+    stored = await cluster.stored_values()
     return [
         {
             "client": writer.host,
@@ -121,8 +123,8 @@ def explain(outages: Table, split: Table) -> Answer:
     """Build the answer, which compares the effects on writes and on metadata changes."""
     stopped, killed, silent, *controllers = map(outages.row, _FAULTS)
     controller_killed, controller_silent, no_quorum = controllers
-    careless, careful = split.row("old side, acks=1"), split.row("old side, acks=all")
-    lost = outages.largest("lost") + careful.lost + split.row("new side, acks=all").lost
+    acks_one, acks_all = split.row("old side, acks=1"), split.row("old side, acks=all")
+    lost = outages.largest("lost") + acks_all.lost + split.row("new side, acks=all").lost
     return Answer(
         summary="""When a leader fails, writes to its partitions pause until the controller detects
             the failure. When the controller fails, only metadata changes pause. After a network
@@ -141,12 +143,12 @@ def explain(outages: Table, split: Table) -> Answer:
             leader, whose log must be at least as recent as the logs of its voters. If a majority of
             the controllers is down, metadata changes stop.""",
         advice=f"""During the network split, two brokers acted as leader for
-            {careless.two_leaders_s} s. The old leader acknowledged {careful.during} records with
+            {acks_one.two_leaders_s} s. The old leader acknowledged {acks_all.during} records with
             acks=all, because it could not reach its followers and cannot shrink the ISR without the
-            controller. It did acknowledge {careless.during} records with acks=1. When the network
+            controller. It did acknowledge {acks_one.during} records with acks=1. When the network
             recovered, the old leader learned of the newer leader epoch and truncated its log
             (KIP-101). That removed these records and the last few from before the split,
-            {careless.lost} in total.
+            {acks_one.lost} in total.
 
             Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
             timeout and `request.timeout.ms`.""",
@@ -181,14 +183,14 @@ def explain(outages: Table, split: Table) -> Answer:
                 at_least=19,
             ),
             Claim(
-                "Two brokers act as leader during the split (s)", careless.two_leaders_s, at_least=1
+                "Two brokers act as leader during the split (s)", acks_one.two_leaders_s, at_least=1
             ),
             Claim(
                 "The old leader acknowledges no acks=all writes during the split (records)",
-                careful.during,
+                acks_all.during,
                 at_most=0,
             ),
-            Claim("acks=1 loses records in the split (records)", careless.lost, at_least=1),
+            Claim("acks=1 loses records in the split (records)", acks_one.lost, at_least=1),
             Claim("acks=all loses no records in any of these faults (records)", lost, at_most=0),
         ],
     )

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Claim, Lines
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Figure, Row, Table
 from minikafka_client import Admin, NewTopic
 
@@ -17,7 +17,7 @@ _END_S: Final = 90
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "automatic": "auto.leader.rebalance.enable",
         "s": "time (s)",
@@ -41,14 +41,14 @@ def leaders(options: Options) -> Iterator[Row]:
             yield {"automatic": automatic, **row}
 
 
-async def _restart(world: World) -> list[Row]:
-    async with Admin(world.bootstrap) as admin:
+async def _restart(cluster: SimulatedCluster) -> list[Row]:
+    async with Admin(cluster.bootstrap) as admin:
         await admin.create_topic(NewTopic(TOPIC, 30, 3))
     rows: list[Row] = []
     previous = None
     for second in range(_END_S + 1):
         await asyncio.sleep(1)
-        led = [world.led_by(broker_id) for broker_id in world.broker_ids]
+        led = [cluster.led_by(broker_id) for broker_id in cluster.broker_ids]
         state = {
             "restarted": len(led[0]),
             "busiest": max(map(len, led)),
@@ -58,9 +58,9 @@ async def _restart(world: World) -> list[Row]:
             rows.append({"s": second, **state})
         previous = state
         if second == _RESTART_AT_S:
-            world.nodes[1].stop()
+            cluster.nodes[1].stop()
         elif second == _RESTART_AT_S + 5:
-            world.nodes[1].start()
+            cluster.nodes[1].start()
     return rows
 
 

@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim, Lines
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     BROKER_CPU,
     LATENCY,
@@ -16,8 +16,8 @@ from minikafka.experiments.lab.loads import (
 )
 from minikafka.experiments.lab.meters import now_s, resident_mb
 from minikafka.experiments.lab.payloads import random_values
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.lab.target import Target, open_target
-from minikafka.experiments.lab.world import TOPIC, World, simulate
 from minikafka.experiments.table import Row, Table, ratio
 from minikafka.testing import Cluster
 from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
@@ -29,7 +29,7 @@ _PER_TOPIC: Final = 1_000
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "partitions": "partitions",
         **THROUGHPUT,
@@ -91,7 +91,7 @@ async def _rebalance_s(target: Target, topic: str) -> float:
         return await join("a")
 
 
-@measurement(Venue.TEST_KIT, {"partitions": "partitions", "failover_s": "failover (s)"})
+@measurement(Environment.TEST_KIT, {"partitions": "partitions", "failover_s": "failover (s)"})
 async def failover(options: Options) -> AsyncIterator[Row]:
     """The cluster has three brokers, and each partition has three replicas.
 
@@ -123,33 +123,37 @@ async def failover(options: Options) -> AsyncIterator[Row]:
 
 
 async def _write_to_each(producer: Producer, partitions: range) -> None:
-    places = (divmod(number, _PER_TOPIC) for number in partitions)
-    for delivery in [producer.send(f"{TOPIC}-{t}", b"probe", partition=n) for t, n in places]:
+    partition_ids = (divmod(number, _PER_TOPIC) for number in partitions)
+    for delivery in [
+        producer.send(f"{TOPIC}-{t}", b"probe", partition=n) for t, n in partition_ids
+    ]:
         await delivery
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {"consumers": "consumers", "per_s": "records per second", "idle": "idle consumers"},
 )
 def consumers(options: Options) -> Iterator[Row]:
     """A consumer group processes 100 records in each of six partitions, at 10 ms per record."""
     for count in (1, 2, 3, 4, 5, 6, 8, 12):
-        yield {"consumers": count, **simulate(_work_off, count)}
+        yield {"consumers": count, **simulate(_consume_backlog, count)}
 
 
-async def _work_off(world: World, count: int) -> Row:
-    await world.create_topic(partitions=6)
-    async with Producer(world.bootstrap) as producer:
+async def _consume_backlog(cluster: SimulatedCluster, count: int) -> Row:
+    await cluster.create_topic(partitions=6)
+    async with Producer(cluster.bootstrap) as producer:
         for index in range(6):
             await producer.send_many(TOPIC, [b"job"] * 100, partition=index)
 
     async def work() -> list[float]:
         finished_s = []
-        async with Consumer(world.bootstrap, TOPIC, group="workers", start="earliest") as consumer:
+        async with Consumer(
+            cluster.bootstrap, TOPIC, group="workers", start="earliest"
+        ) as consumer:
             async for _ in consumer.records(15_000):
                 await asyncio.sleep(0.01)
-                finished_s.append(world.loop.now)
+                finished_s.append(cluster.loop.now)
         return finished_s
 
     shares = await asyncio.gather(*(work() for _ in range(count)))

@@ -4,9 +4,14 @@ import asyncio
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, Messages
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
-from minikafka.experiments.lab.world import Transcript, World, observing, simulate
+from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
+from minikafka.experiments.lab.simulated_cluster import (
+    SimulatedCluster,
+    Transcript,
+    observing,
+    simulate,
+)
 from minikafka.experiments.table import Figure, Row, Table
 from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from minikafka.protocol.messages.fetch import FetchRequest
@@ -18,7 +23,7 @@ from minikafka.server.raft_core.node import RaftNode
 _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def election(options: Options) -> Iterator[Row]:
     """The leader of three controllers loses power.
 
@@ -28,16 +33,16 @@ def election(options: Options) -> Iterator[Row]:
     yield from simulate(_elect, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
-async def _elect(world: World) -> list[Row]:
+async def _elect(cluster: SimulatedCluster) -> list[Row]:
     await asyncio.sleep(2)
-    log, old = Transcript(world), world.active_controller()
-    log.add(world.host(old), "", "leader loses power")
-    world.nodes[old].crash(power=True)
+    log, old = Transcript(cluster), cluster.active_controller()
+    log.add(cluster.host(old), "", "leader loses power")
+    cluster.nodes[old].crash(power=True)
 
     def stepped(effects: Effects, node: RaftNode, event: Event, _now_ms: int) -> None:
-        host = world.host(node.node_id)
+        host = cluster.host(node.node_id)
         if message := _election_message(event):
-            log.add(world.host(message[0]), host, message[1])
+            log.add(cluster.host(message[0]), host, message[1])
         if any(isinstance(each, Elected) for each in effects.apply):
             log.add(host, "", f"leads epoch {node.epoch}")
 
@@ -60,7 +65,7 @@ def _election_message(event: Event) -> tuple[int, str] | None:
             return None
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def commit(options: Options) -> Iterator[Row]:
     """A topic is created on a healthy quorum.
 
@@ -70,17 +75,17 @@ def commit(options: Options) -> Iterator[Row]:
     yield from simulate(_commit, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
-async def _commit(world: World) -> list[Row]:
+async def _commit(cluster: SimulatedCluster) -> list[Row]:
     await asyncio.sleep(2)
-    log, leader = Transcript(world), world.host(world.active_controller())
-    distant = next(host for host in map(world.host, world.controller_ids) if host != leader)
-    world.loop.network.link(leader, distant).latency_s = 0.005
+    log, leader = Transcript(cluster), cluster.host(cluster.active_controller())
+    distant = next(host for host in map(cluster.host, cluster.controller_ids) if host != leader)
+    cluster.loop.network.link(leader, distant).latency_s = 0.005
     flushed: set[int] = set()
 
     def stepped(effects: Effects, node: RaftNode, event: Event, _now_ms: int) -> None:
-        if node.node_id not in world.controller_ids:
+        if node.node_id not in cluster.controller_ids:
             return
-        host = world.host(node.node_id)
+        host = cluster.host(node.node_id)
         for batch in effects.persist.batches if effects.persist else ():
             records = f"records {batch.base_offset}–{batch.base_offset + batch.record_count - 1}"
             if host == leader:
@@ -96,12 +101,12 @@ async def _commit(world: World) -> list[Row]:
             if follower in flushed:
                 flushed.remove(follower)
                 offset = event.request.topics[0].partitions[0].fetch_offset
-                log.add(world.host(follower), host, f"Fetch from {offset}")
+                log.add(cluster.host(follower), host, f"Fetch from {offset}")
         if any(isinstance(each, Committed) for each in effects.apply):
             log.add(host, "", "commits" if host == leader else "learns of the commit")
 
     with observing(RaftNode, "step", stepped):
-        await world.create_topic()
+        await cluster.create_topic()
     return log.rows
 
 
@@ -131,8 +136,8 @@ def explain(election: Table, commit: Table) -> Answer:
 
             Run three controllers to tolerate one failure, or five to tolerate two.""",
         charts=[
-            Messages("Leader election among three controllers", election),
-            Messages("Committing a metadata change", commit),
+            SequenceDiagram("Leader election among three controllers", election),
+            SequenceDiagram("Committing a metadata change", commit),
         ],
         claims=[
             Claim("Exactly one leader is elected", len(leads) == 1),

@@ -6,9 +6,9 @@ from itertools import pairwise, product
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.probes import Writer
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table
 from minikafka_client import Producer
 
@@ -16,16 +16,16 @@ _LIMITS_MS: Final = (1_000, 10_000, 30_000)
 _SAMPLE_S: Final = 0.25
 
 
-async def _bursts(world: World, producer: Producer) -> None:
+async def _bursts(cluster: SimulatedCluster, producer: Producer) -> None:
     for follower in (2, 3):
-        world.loop.network.link(world.host(1), world.host(follower)).bandwidth = 250_000
+        cluster.loop.network.link(cluster.host(1), cluster.host(follower)).bandwidth = 250_000
     for _ in range(3):
         await producer.send_many(TOPIC, [bytes(10_000)] * 100)
         await asyncio.sleep(10)
 
 
-async def _slow_follower(world: World, producer: Producer) -> None:
-    world.loop.network.link(world.host(1), world.host(3)).bandwidth = 10_000
+async def _slow_follower(cluster: SimulatedCluster, producer: Producer) -> None:
+    cluster.loop.network.link(cluster.host(1), cluster.host(3)).bandwidth = 10_000
     for _ in range(60):
         await producer.send_many(TOPIC, [bytes(10_000)] * 10)
         await asyncio.sleep(1)
@@ -35,7 +35,7 @@ _LOADS: Final = {"bursts": _bursts, "slow follower": _slow_follower}
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "load": "case",
         "limit": "replica.lag.time.max.ms",
@@ -60,18 +60,18 @@ def lag(options: Options) -> Iterator[Row]:
         }
 
 
-async def _watch_isr(world: World, load: str) -> Row:
+async def _watch_isr(cluster: SimulatedCluster, load: str) -> Row:
     async def produce() -> None:
-        async with Producer(world.bootstrap, acks=1) as producer:
-            await _LOADS[load](world, producer)
+        async with Producer(cluster.bootstrap, acks=1) as producer:
+            await _LOADS[load](cluster, producer)
 
-    await world.create_topic(configs={"min.insync.replicas": "2"})
-    probe = Writer(world, "probe", 2)
+    await cluster.create_topic(configs={"min.insync.replicas": "2"})
+    probe = Writer(cluster, "probe", 2)
     await asyncio.sleep(2)
-    producing = world.loop.machine("load").start(produce)
+    producing = cluster.loop.machine("load").start(produce)
     sizes = []
     while not producing.done():
-        sizes.append(len(world.led_by(1)[0].isr))
+        sizes.append(len(cluster.led_by(1)[0].isr))
         await asyncio.sleep(_SAMPLE_S)
     return {
         "removals": sum(max(0, before - after) for before, after in pairwise(sizes)),
@@ -82,16 +82,16 @@ async def _watch_isr(world: World, load: str) -> Row:
 
 def explain(lag: Table) -> Answer:
     """Build the answer, which shows the drawbacks of a short limit and of a long limit."""
-    nervous, calm, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
+    short_limit, medium_limit, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
     short, medium, long = (lag.row("slow follower", limit).gap_s for limit in _LIMITS_MS)
     return Answer(
         summary="""Set it higher than the time that followers need to copy your largest burst of
             writes. Keep it below the time for which you can let one slow follower stall `acks=all`
             writes.""",
-        finding=f"""With a limit of 1 s, three bursts cause {nervous.removals} removals of healthy
-            followers from the ISR. For {nervous.below_min_s} s, the partition then has too few
-            in-sync replicas to accept acks=all writes. With a limit of 10 s, there are
-            {calm.removals} removals.
+        finding=f"""With a limit of 1 s, three bursts cause {short_limit.removals} removals of
+            healthy followers from the ISR. For {short_limit.below_min_s} s, the partition then has
+            too few in-sync replicas to accept acks=all writes. With a limit of 10 s, there are
+            {medium_limit.removals} removals.
 
             A follower that really is too slow delays every acks=all write until it is removed from
             the ISR. The longest gap between writes is {short} s with a limit of 1 s, {medium} s
@@ -118,12 +118,12 @@ def explain(lag: Table) -> Answer:
         claims=[
             Claim(
                 "A limit shorter than a burst removes healthy followers (removals)",
-                nervous.removals,
+                short_limit.removals,
                 at_least=3,
             ),
             Claim(
                 "A limit longer than a burst removes no followers (removals)",
-                calm.removals,
+                medium_limit.removals,
                 at_most=0,
             ),
             Claim(

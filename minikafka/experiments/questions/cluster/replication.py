@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Final, Literal, NamedTuple
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     BROKER_CPU,
     LATENCY,
@@ -13,8 +13,8 @@ from minikafka.experiments.lab.loads import (
     produce_singly,
 )
 from minikafka.experiments.lab.payloads import json_events, random_values
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, observing, simulate
 from minikafka.experiments.lab.target import open_target
-from minikafka.experiments.lab.world import TOPIC, World, observing, simulate
 from minikafka.experiments.table import Row, Table, ratio
 from minikafka.runtime.link import Link
 from minikafka.sim.cluster.topologies import rack_of
@@ -39,7 +39,7 @@ _SETUPS: Final = {
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "replicas": "replicas",
         "disk": "bytes on disk per byte of data",
@@ -66,7 +66,7 @@ async def cost(options: Options) -> AsyncIterator[Row]:
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "setup": "setup",
         "total": "network bytes per byte of data",
@@ -85,10 +85,12 @@ def network(options: Options) -> Iterator[Row]:
         yield {"setup": name, **simulate(_count_bytes, setup, topology="1+3")}
 
 
-async def _count_bytes(world: World, setup: _Setup) -> Row:
-    await world.create_topic(replicas=setup.replicas)
+async def _count_bytes(cluster: SimulatedCluster, setup: _Setup) -> Row:
+    await cluster.create_topic(replicas=setup.replicas)
     values = json_events(1_000)
-    racks = {"producer": 1, "consumer": 2} | {world.host(each): each for each in world.broker_ids}
+    racks = {"producer": 1, "consumer": 2} | {
+        cluster.host(each): each for each in cluster.broker_ids
+    }
     sizes = {"total": 0, "cross_rack": 0}
 
     def sent(_result: None, link: Link, size: int, *_: object) -> None:
@@ -99,21 +101,21 @@ async def _count_bytes(world: World, setup: _Setup) -> Row:
 
     async def produce() -> None:
         async with Producer(
-            world.bootstrap, batch_bytes=setup.batch_bytes, compression=setup.compression
+            cluster.bootstrap, batch_bytes=setup.batch_bytes, compression=setup.compression
         ) as producer:
             await producer.send_many(TOPIC, values)
 
     async def consume() -> None:
         async with Consumer(
-            world.bootstrap, TOPIC, start="earliest", client_rack=setup.consumer_rack
+            cluster.bootstrap, TOPIC, start="earliest", client_rack=setup.consumer_rack
         ) as consumer:
             async for record in consumer:
                 if record.offset == len(values) - 1:
                     return
 
     with observing(Link, "send", sent):
-        await world.loop.machine("producer").start(produce)
-        await world.loop.machine("consumer").start(consume)
+        await cluster.loop.machine("producer").start(produce)
+        await cluster.loop.machine("consumer").start(consume)
     return {key: size / sum(map(len, values)) for key, size in sizes.items()}
 
 

@@ -7,10 +7,10 @@ from random import Random
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.group import Group
 from minikafka.experiments.lab.raw_producer import RawProducer
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table
 from minikafka_client import (
     DeliveryTimeout,
@@ -19,7 +19,7 @@ from minikafka_client import (
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "setup": "replicas / minimum ISR",
         "tolerated": "broker failures tolerated",
@@ -31,34 +31,34 @@ def replicas(options: Options) -> Iterator[Row]:
     for count, min_isr in ((2, 1), (2, 2), (3, 1), (3, 2), (3, 3)):
         yield {
             "setup": f"{count} / {min_isr}",
-            **simulate(_kill_in_turn, count, min_isr, topology="1+3"),
+            **simulate(_kill_one_by_one, count, min_isr, topology="1+3"),
         }
 
 
-async def _kill_in_turn(world: World, count: int, min_isr: int) -> Row:
-    await world.create_topic(replicas=count, configs={"min.insync.replicas": str(min_isr)})
+async def _kill_one_by_one(cluster: SimulatedCluster, count: int, min_isr: int) -> Row:
+    await cluster.create_topic(replicas=count, configs={"min.insync.replicas": str(min_isr)})
     isr_sizes = []
-    async with Producer(world.bootstrap, delivery_timeout_ms=3_000) as producer:
+    async with Producer(cluster.bootstrap, delivery_timeout_ms=3_000) as producer:
         with suppress(DeliveryTimeout):  # The measurement ends at the first write that times out.
             for victim in range(count, 0, -1):
                 await producer.send(TOPIC, b"probe")
-                isr_sizes.append(len(world.led_by(1)[0].isr))
-                world.nodes[victim].crash(power=False)
+                isr_sizes.append(len(cluster.led_by(1)[0].isr))
+                cluster.nodes[victim].crash(power=False)
                 await asyncio.sleep(1)
     return {"tolerated": len(isr_sizes) - 1, "copies": isr_sizes[-1]}
 
 
 @measurement(
-    Venue.SIMULATION, {"age": "batch (1 is the newest)", "response": "response to the retry"}
+    Environment.SIMULATION, {"age": "batch (1 is the newest)", "response": "response to the retry"}
 )
 def in_flight(options: Options) -> Iterator[Row]:
     """An idempotent producer writes seven batches, and then sends each batch again."""
     yield from simulate(_retry_old_batches)
 
 
-async def _retry_old_batches(world: World) -> list[Row]:
-    await world.create_topic()
-    producer = await RawProducer.connect(world)
+async def _retry_old_batches(cluster: SimulatedCluster) -> list[Row]:
+    await cluster.create_topic()
+    producer = await RawProducer.connect(cluster)
     originals = [await producer.send(b"value", sequence) for sequence in range(7)]
     rows: list[Row] = []
     for age in range(1, 8):
@@ -70,7 +70,7 @@ async def _retry_old_batches(world: World) -> list[Row]:
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {"heartbeat": "heartbeat.interval.ms", "expelled": "removals from the group in 10 pauses"},
 )
 def heartbeats(options: Options) -> Iterator[Row]:
@@ -79,14 +79,14 @@ def heartbeats(options: Options) -> Iterator[Row]:
         yield {"heartbeat": interval_ms, "expelled": simulate(_freeze_repeatedly, interval_ms)}
 
 
-async def _freeze_repeatedly(world: World, interval_ms: int) -> int:
-    group, random = Group(world, {TOPIC: 1}), Random(0)
+async def _freeze_repeatedly(cluster: SimulatedCluster, interval_ms: int) -> int:
+    group, random = Group(cluster, {TOPIC: 1}), Random(0)
     await group.form({"A": {"session_timeout_ms": 9_000, "heartbeat_interval_ms": interval_ms}})
     for _ in range(10):
         await asyncio.sleep(random.random() * interval_ms / 1000)
         await group.freeze("A", 5)
         await group.settle()
-    return group.members["A"].expulsions
+    return group.members["A"].removal_count
 
 
 def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:

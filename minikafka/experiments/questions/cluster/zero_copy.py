@@ -5,7 +5,7 @@ from itertools import product
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.file_transfer import CAN_EVICT, METHODS, file_transfer
 from minikafka.experiments.lab.loads import (
     BROKER_CPU,
@@ -22,7 +22,7 @@ _CHUNKS_KIB: Final = (4, 64, 1_024)
 
 
 @measurement(
-    Venue.THIS_MACHINE,
+    Environment.THIS_MACHINE,
     {
         "cache": "page cache",
         "chunk": "KiB per response",
@@ -47,7 +47,7 @@ def system_calls(options: Options) -> Iterator[Row]:
 
 
 @measurement(
-    Venue.THIS_MACHINE,
+    Environment.THIS_MACHINE,
     {"chunk": "KiB per response", "path": "method", **THROUGHPUT, **BROKER_CPU},
     noisy=True,
 )

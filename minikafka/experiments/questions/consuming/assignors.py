@@ -7,12 +7,12 @@ from itertools import product
 from typing import Any, Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.group import DISRUPTION, PROTOCOLS, Group
-from minikafka.experiments.lab.world import TOPIC, World, simulate
-from minikafka.experiments.questions.consuming.custom_assignors import by_capacity, by_traffic
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table, ratio
 from minikafka_client import TopicPartition
+from minikafka_client.assignors import Assignment, Assignor, Counts, Members
 
 _CAPACITIES: Final = {"small-1": 1, "small-2": 1, "large": 4}
 _TRAFFIC: Final = (10, 1, 1, 6, 1, 1, 4, 1, 1, 2, 1, 1)
@@ -20,8 +20,41 @@ _MACHINES: Final = "unequal machines"
 _PARTITIONS: Final = "unequal partitions"
 
 
+# The answer prints the source of these two example assignors. Both assume that all members
+# subscribe to the same topics.
+def by_capacity(capacity: int) -> Assignor:
+    """Return an assignor that gives each member partitions in proportion to its capacity."""
+
+    def assign(members: Members, counts: Counts) -> Assignment:
+        capacities = {name: int(each.user_data or 1) for name, each in members.items()}
+        shares: Assignment = {name: [] for name in sorted(members)}
+        for topic, count in sorted(counts.items()):
+            for index in range(count):
+                owner = min(shares, key=lambda name: (len(shares[name]) + 1) / capacities[name])
+                shares[owner].append(TopicPartition(topic, index))
+        return shares
+
+    return Assignor("by-capacity", assign, user_data=lambda: b"%d" % capacity)
+
+
+def by_traffic(traffic: Mapping[TopicPartition, float]) -> Assignor:
+    """Return an assignor that gives the busiest partitions to the least loaded members first."""
+
+    def assign(members: Members, counts: Counts) -> Assignment:
+        partitions = [TopicPartition(topic, n) for topic in counts for n in range(counts[topic])]
+        shares: Assignment = {name: [] for name in members}
+        loads = dict.fromkeys(sorted(members), 0.0)
+        for partition in sorted(partitions, key=lambda each: -traffic.get(each, 1)):
+            owner = min(loads, key=lambda name: loads[name])
+            shares[owner].append(partition)
+            loads[owner] += traffic.get(partition, 1)
+        return shares
+
+    return Assignor("by-traffic", assign)
+
+
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "members": "members",
         "assignor": "assignor",
@@ -42,9 +75,9 @@ def departure(options: Options) -> Iterator[Row]:
         yield {"members": size, "assignor": name, **simulate(_leave, size, PROTOCOLS[name])}
 
 
-async def _leave(world: World, size: int, protocol: Mapping[str, Any]) -> Row:
+async def _leave(cluster: SimulatedCluster, size: int, protocol: Mapping[str, Any]) -> Row:
     topics = dict.fromkeys(("orders", "payments"), math.ceil(1.5 * size))
-    group = Group(world, topics)
+    group = Group(cluster, topics)
     # A member id starts with the client id, so these names determine the order of the members.
     names = [f"member-{number:03}" for number in range(size)]
     await group.form({name: {**protocol, "client_id": name} for name in names})
@@ -60,7 +93,7 @@ async def _leave(world: World, size: int, protocol: Mapping[str, Any]) -> Row:
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "case": "case",
         "assignor": "assignor",
@@ -77,7 +110,7 @@ def custom(options: Options) -> Iterator[Row]:
         yield {"case": case, "assignor": name, "overload": simulate(_overload, case, name)}
 
 
-async def _overload(world: World, case: str, name: str) -> float:
+async def _overload(cluster: SimulatedCluster, case: str, name: str) -> float:
     capacities = _CAPACITIES if case == _MACHINES else dict.fromkeys(_CAPACITIES, 1)
     traffic = {
         TopicPartition(TOPIC, index): rate if case == _PARTITIONS else 1
@@ -88,7 +121,7 @@ async def _overload(world: World, case: str, name: str) -> float:
         own = by_capacity(capacity) if case == _MACHINES else by_traffic(traffic)
         return PROTOCOLS.get(name, {"assignors": [own]})
 
-    group = Group(world, {TOPIC: len(traffic)})
+    group = Group(cluster, {TOPIC: len(traffic)})
     await group.form({host: options(capacity) for host, capacity in capacities.items()})
     loads = [
         sum(traffic[each] for each in member.partitions) / capacities[host]

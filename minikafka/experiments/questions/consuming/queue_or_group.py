@@ -9,14 +9,14 @@ from random import Random
 from typing import Any, Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table, ratio
 from minikafka_client import ConsumerRecord, Producer, Retry, Service, ShareService
 
 _PARTITION_COUNT: Final = 4
 _JOB_COUNT: Final = 400
-_ODD_EVERY: Final = 80
+_SPECIAL_JOB_INTERVAL: Final = 80
 _ATTEMPTS: Final = 5
 _ARRIVAL_S, _WORK_S, _SLOW_S, _JOINING_S = 0.05, 0.1, 5.0, 20.0
 _RETRY: Final = Retry(attempts=_ATTEMPTS, backoff_ms=1_000, backoff_max_ms=1_000)
@@ -26,7 +26,7 @@ _SETTINGS: Final = {
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
 }
-_EVEN, _SLOW, _POISONOUS = "even", "some slow", "some poisonous"
+_EVEN, _SLOW, _FAILING = "even", "some slow", "some poisonous"
 _SETUPS: Final = {
     f"{kind}, {count} workers": (kind, count) for kind in ("group", "queue") for count in (4, 12)
 }
@@ -35,8 +35,8 @@ _SETUPS: Final = {
 class _Jobs:
     """Produces and handles the jobs, and records their timing. A record's value is a job number."""
 
-    def __init__(self, world: World, load: str) -> None:
-        self._world = world
+    def __init__(self, cluster: SimulatedCluster, load: str) -> None:
+        self._cluster = cluster
         self._load = load
         self._written_s: dict[int, float] = {}
         self._waits_s: list[float] = []
@@ -47,21 +47,23 @@ class _Jobs:
 
     async def write(self) -> None:
         random = Random(0).random
-        async with Producer(self._world.bootstrap) as producer:
+        async with Producer(self._cluster.bootstrap) as producer:
             for number in range(_JOB_COUNT):
-                self._written_s[number] = self._world.loop.now
+                self._written_s[number] = self._cluster.loop.now
                 partition = int(random() * _PARTITION_COUNT)
                 await producer.send(TOPIC, b"%d" % number, partition=partition)
                 await asyncio.sleep(_ARRIVAL_S)
 
     async def handle(self, record: ConsumerRecord[Any, Any]) -> None:
         number = int(record.value or b"")
-        is_odd = self._load != _EVEN and number % _ODD_EVERY == _ODD_EVERY // 2
-        if not is_odd:
-            self._waits_s.append(self._world.loop.now - self._written_s[number])
-        await asyncio.sleep(_SLOW_S if is_odd and self._load == _SLOW else _WORK_S)
+        is_special = (
+            self._load != _EVEN and number % _SPECIAL_JOB_INTERVAL == _SPECIAL_JOB_INTERVAL // 2
+        )
+        if not is_special:
+            self._waits_s.append(self._cluster.loop.now - self._written_s[number])
+        await asyncio.sleep(_SLOW_S if is_special and self._load == _SLOW else _WORK_S)
         self._attempts[number] += 1
-        if is_odd and self._load == _POISONOUS and self._attempts[number] < _ATTEMPTS:
+        if is_special and self._load == _FAILING and self._attempts[number] < _ATTEMPTS:
             raise ValueError("this job fails on purpose")
         self._finished_count += 1
         if self._finished_count == _JOB_COUNT:
@@ -69,7 +71,7 @@ class _Jobs:
         last = self._last_finished.get(record.partition, -1)
         self._overtaken_count += record.offset < last
         self._last_finished[record.partition] = max(last, record.offset)
-        if is_odd and self._load == _POISONOUS:
+        if is_special and self._load == _FAILING:
             raise ValueError("this job fails on purpose, for the last time")
 
     async def figures(self) -> Row:
@@ -85,7 +87,7 @@ class _Jobs:
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "load": "jobs",
         "setup": "setup",
@@ -109,17 +111,17 @@ def waits(options: Options) -> Iterator[Row]:
     level = logger.level
     logger.setLevel(logging.CRITICAL)
     try:
-        for load, setup in product((_EVEN, _SLOW, _POISONOUS), _SETUPS):
+        for load, setup in product((_EVEN, _SLOW, _FAILING), _SETUPS):
             figures = simulate(_work, load, *_SETUPS[setup], settings=_SETTINGS)
             yield {"load": load, "setup": setup, **figures}
     finally:
         logger.setLevel(level)
 
 
-async def _work(world: World, load: str, kind: str, worker_count: int) -> Row:
-    await world.create_topic(partitions=_PARTITION_COUNT)
-    await world.create_topic(_DEAD_LETTERS)
-    jobs = _Jobs(world, load)
+async def _work(cluster: SimulatedCluster, load: str, kind: str, worker_count: int) -> Row:
+    await cluster.create_topic(partitions=_PARTITION_COUNT)
+    await cluster.create_topic(_DEAD_LETTERS)
+    jobs = _Jobs(cluster, load)
     options: dict[str, Any] = {
         "group": "workers",
         "start": "earliest",
@@ -131,12 +133,12 @@ async def _work(world: World, load: str, kind: str, worker_count: int) -> Row:
 
     async def serve() -> None:
         if kind == "queue":
-            await ShareService(jobs.handle, world.bootstrap, TOPIC, **options).run()
+            await ShareService(jobs.handle, cluster.bootstrap, TOPIC, **options).run()
         else:
-            await Service(jobs.handle, world.bootstrap, TOPIC, order="partition", **options).run()
+            await Service(jobs.handle, cluster.bootstrap, TOPIC, order="partition", **options).run()
 
     for number in range(worker_count):
-        world.loop.machine(f"worker-{number}").start(serve)
+        cluster.loop.machine(f"worker-{number}").start(serve)
     await asyncio.sleep(_JOINING_S)
     await jobs.write()
     return await jobs.figures()
@@ -144,8 +146,8 @@ async def _work(world: World, load: str, kind: str, worker_count: int) -> Row:
 
 def explain(waits: Table) -> Answer:
     """Build the answer, which weighs the queue's shorter delays against its loss of ordering."""
-    even, slow, poisonous = (
-        {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _POISONOUS)
+    even, slow, failing = (
+        {setup: waits.row(load, setup) for setup in _SETUPS} for load in (_EVEN, _SLOW, _FAILING)
     )
     small_group, group, small_queue, queue = _SETUPS
     return Answer(
@@ -159,8 +161,8 @@ def explain(waits: Table) -> Answer:
             is no better than the group ({slow[small_queue].late} delayed jobs), because each
             partition again has only one worker.
 
-            While five failing jobs are being retried, they delay {poisonous[group].late} other jobs
-            in the consumer group and {poisonous[queue].late} in the queue.""",
+            While five failing jobs are being retried, they delay {failing[group].late} other jobs
+            in the consumer group and {failing[queue].late} in the queue.""",
         advice=f"""Use a share group (KIP-932) for independent jobs, with several workers per
             partition or several handlers per worker. The drawback is that order is lost. The queue
             finished {slow[queue].overtaken} jobs after later jobs from the same partition, compared
@@ -194,7 +196,7 @@ def explain(waits: Table) -> Answer:
             ),
             Claim(
                 "Failing jobs delay few others in a queue (ratio to the group)",
-                ratio(poisonous[queue].late, poisonous[group].late),
+                ratio(failing[queue].late, failing[group].late),
                 at_most=0.1,
             ),
             Claim(
@@ -221,5 +223,5 @@ EXPERIMENT: Final = Experiment(
     explain=explain,
     quick_s=15,
     full_s=15,
-    labels={_EVEN: "all equal", _POISONOUS: "some failing", "group": "consumer group"},
+    labels={_EVEN: "all equal", _FAILING: "some failing", "group": "consumer group"},
 )

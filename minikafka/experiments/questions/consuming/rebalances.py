@@ -6,9 +6,9 @@ from itertools import product
 from typing import Any, Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.group import DISRUPTION, PROTOCOLS, Group
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table, ratio
 
 _COOPERATIVE: Final = PROTOCOLS["cooperative-sticky"]
@@ -50,7 +50,7 @@ async def _crash(group: Group, setup: str) -> None:
     group.kill(_NAMES[0])
 
 
-_TROUBLES: Final = {
+_DISRUPTIONS: Final = {
     "rolling restart": _rolling_restart,
     "slow member": _slow_member,
     "flapping member": _flapping_member,
@@ -58,7 +58,7 @@ _TROUBLES: Final = {
 }
 
 
-@measurement(Venue.SIMULATION, {"trouble": "disruption", "setup": "setup", **DISRUPTION})
+@measurement(Environment.SIMULATION, {"trouble": "disruption", "setup": "setup", **DISRUPTION})
 def troubles(options: Options) -> Iterator[Row]:
     """Six members share 42 partitions, and each needs 1 s to give up revoked partitions.
 
@@ -68,26 +68,26 @@ def troubles(options: Options) -> Iterator[Row]:
     killed and does not return. The eager setup uses the range assignor. The session timeout is 45 s
     unless the table says otherwise.
     """
-    for trouble, setup in product(_TROUBLES, _SETUPS):
-        yield {"trouble": trouble, "setup": setup, **simulate(_disturb, trouble, setup)}
+    for disruption, setup in product(_DISRUPTIONS, _SETUPS):
+        yield {"trouble": disruption, "setup": setup, **simulate(_disturb, disruption, setup)}
 
 
-async def _disturb(world: World, trouble: str, setup: str) -> Row:
-    group = Group(world, {TOPIC: 42})
+async def _disturb(cluster: SimulatedCluster, disruption: str, setup: str) -> Row:
+    group = Group(cluster, {TOPIC: 42})
     await group.form({name: _options(setup, name) for name in _NAMES})
-    await _TROUBLES[trouble](group, setup)
+    await _DISRUPTIONS[disruption](group, setup)
     return await group.settle()
 
 
 def explain(troubles: Table) -> Answer:
     """Build the answer, which names the remedy for each disruption and its drawback."""
     restart, slow, flapping, crash = (
-        {setup: troubles.row(trouble, setup) for setup in _SETUPS} for trouble in _TROUBLES
+        {setup: troubles.row(disruption, setup) for setup in _SETUPS} for disruption in _DISRUPTIONS
     )
     usual, short, static = "cooperative", "cooperative, 10 s session", "cooperative, static"
 
-    def chart(trouble: str, column: str) -> Bars:
-        return Bars(trouble.capitalize(), troubles.where(trouble=trouble), "setup", column)
+    def chart(disruption: str, column: str) -> Bars:
+        return Bars(disruption.capitalize(), troubles.where(trouble=disruption), "setup", column)
 
     return Answer(
         summary="""Static members can restart without a rebalance, and a long session timeout

@@ -5,10 +5,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from minikafka.channel.channel import Channel
-from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, Messages
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.group import PROTOCOLS, Group
-from minikafka.experiments.lab.world import TOPIC, Transcript, World, observing, simulate
+from minikafka.experiments.lab.simulated_cluster import (
+    TOPIC,
+    SimulatedCluster,
+    Transcript,
+    observing,
+    simulate,
+)
 from minikafka.experiments.table import Row, Table
 from minikafka.protocol.codec import decode
 from minikafka.protocol.errors import ErrorCode
@@ -28,7 +34,7 @@ _REQUESTS: Final[Mapping[int, type[Message]]] = {
 _COORDINATOR: Final = "coordinator"
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def classic(options: Options) -> Iterator[Row]:
     """Member A owns four partitions, and member B joins the group.
 
@@ -38,7 +44,7 @@ def classic(options: Options) -> Iterator[Row]:
     yield from simulate(_join, PROTOCOLS["range"])
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def modern(options: Options) -> Iterator[Row]:
     """The same change happens in a KIP-848 group.
 
@@ -47,10 +53,10 @@ def modern(options: Options) -> Iterator[Row]:
     yield from simulate(_join, PROTOCOLS["KIP-848"])
 
 
-async def _join(world: World, protocol: Mapping[str, Any]) -> list[Row]:
-    group = Group(world, {TOPIC: 4}, revoke_s=0)
+async def _join(cluster: SimulatedCluster, protocol: Mapping[str, Any]) -> list[Row]:
+    group = Group(cluster, {TOPIC: 4}, revoke_s=0)
     await group.form({"A": protocol})
-    log = Transcript(world)
+    log = Transcript(cluster)
 
     def called(
         response: asyncio.Future[Message],
@@ -60,7 +66,7 @@ async def _join(world: World, protocol: Mapping[str, Any]) -> list[Row]:
         body: Sequence[Buffer],
         *_: object,
     ) -> None:
-        member = world.loop.current.machine.name
+        member = cluster.loop.current.machine.name
         if api_key in _REQUESTS:
             request = decode(_REQUESTS[api_key], version, b"".join(body))[0]
             log.add(member, _COORDINATOR, _describe_request(request))
@@ -133,8 +139,8 @@ def explain(classic: Table, modern: Table) -> Answer:
             with `group.remote.assignor`. Stay with the classic protocol if you need a client-side
             assignor.""",
         charts=[
-            Messages("Classic protocol: a member computes the assignment", classic),
-            Messages("KIP-848: the coordinator computes the assignment", modern),
+            SequenceDiagram("Classic protocol: a member computes the assignment", classic),
+            SequenceDiagram("KIP-848: the coordinator computes the assignment", modern),
         ],
         claims=[
             Claim(

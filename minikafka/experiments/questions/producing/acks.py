@@ -6,7 +6,7 @@ from itertools import product
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     LATENCY,
     THROUGHPUT,
@@ -15,8 +15,8 @@ from minikafka.experiments.lab.loads import (
 )
 from minikafka.experiments.lab.payloads import random_values
 from minikafka.experiments.lab.probes import Writer
+from minikafka.experiments.lab.simulated_cluster import SimulatedCluster, simulate
 from minikafka.experiments.lab.target import open_target
-from minikafka.experiments.lab.world import World, simulate
 from minikafka.experiments.table import Row, Table, ratio
 
 _ACKS: Final[Mapping[str, int | str]] = {"0": 0, "1": 1, "all": "all"}
@@ -25,7 +25,7 @@ _IN_SYNC: Final = "in sync"
 _CUT_OFF: Final = "cut off"
 
 
-@measurement(Venue.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
+@measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
 async def speed(options: Options) -> AsyncIterator[Row]:
     """A producer writes to one partition with three replicas, or fewer on a smaller cluster.
 
@@ -44,7 +44,7 @@ async def speed(options: Options) -> AsyncIterator[Row]:
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "followers": "followers",
         **_SETTINGS,
@@ -65,23 +65,25 @@ def loss(options: Options) -> Iterator[Row]:
         yield from simulate(_kill_leader, followers, min_isr, topology="1+3", settings=settings)
 
 
-async def _kill_leader(world: World, followers: str, min_isr: int) -> list[Row]:
-    await world.create_topic(
+async def _kill_leader(cluster: SimulatedCluster, followers: str, min_isr: int) -> list[Row]:
+    await cluster.create_topic(
         configs={"min.insync.replicas": str(min_isr), "unclean.leader.election.enable": "true"}
     )
-    leader, *others = map(world.host, world.broker_ids)
+    leader, *others = map(cluster.host, cluster.broker_ids)
     for other in others:
-        world.loop.network.link(other, leader).latency_s = 0.05
-        world.loop.network.link(leader, other).latency_s = 0.05
-    writers = {name: Writer(world, f"acks-{name}", 100, acks=acks) for name, acks in _ACKS.items()}
+        cluster.loop.network.link(other, leader).latency_s = 0.05
+        cluster.loop.network.link(leader, other).latency_s = 0.05
+    writers = {
+        name: Writer(cluster, f"acks-{name}", 100, acks=acks) for name, acks in _ACKS.items()
+    }
     await asyncio.sleep(1)
-    with world.split([leader], others if followers == _CUT_OFF else []):
+    with cluster.split([leader], others if followers == _CUT_OFF else []):
         await asyncio.sleep(4)
-        world.nodes[1].crash(power=False)
+        cluster.nodes[1].crash(power=False)
         await asyncio.sleep(3)
         for writer in writers.values():
             writer.stop()
-        stored = await world.stored_values()
+        stored = await cluster.stored_values()
     return [
         {
             "followers": followers,
@@ -96,7 +98,7 @@ async def _kill_leader(world: World, followers: str, min_isr: int) -> list[Row]:
 
 def explain(speed: Table, loss: Table) -> Answer:
     """Build the answer, which weighs lost records against latency and throughput."""
-    one, everyone = speed.row("1", 2), speed.row("all", 2)
+    one, acks_all = speed.row("1", 2), speed.row("all", 2)
     lost = {acks: loss.row(_IN_SYNC, acks, 2).lost for acks in _ACKS}
     alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))
     unguarded = loss.row(_CUT_OFF, "1", 2).lost
@@ -112,8 +114,8 @@ def explain(speed: Table, loss: Table) -> Answer:
             until there is a new leader. That setting does not protect a producer with acks=1, which
             still loses {unguarded} records.
 
-            An acknowledgement takes {one.p50_ms} ms with acks=1 and {everyone.p50_ms} ms with
-            acks=all. Throughput is {one.mb_s} MB/s with acks=1 and {everyone.mb_s} MB/s with
+            An acknowledgement takes {one.p50_ms} ms with acks=1 and {acks_all.p50_ms} ms with
+            acks=all. Throughput is {one.mb_s} MB/s with acks=1 and {acks_all.mb_s} MB/s with
             acks=all.""",
         advice="""Use acks=all, three replicas and `min.insync.replicas=2` for any data that you
             cannot send again. `min.insync.replicas` is not a quorum size. The leader always waits
@@ -155,7 +157,7 @@ def explain(speed: Table, loss: Table) -> Answer:
             ),
             Claim(
                 "acks=all has a higher latency than acks=1 (ratio)",
-                ratio(everyone.p50_ms, one.p50_ms),
+                ratio(acks_all.p50_ms, one.p50_ms),
                 at_least=1.1,
             ),
         ],

@@ -5,7 +5,7 @@ from itertools import product
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim, Lines
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     BROKER_CPU,
     LATENCY,
@@ -23,7 +23,7 @@ _HUGE_BATCH: Final = 1_000_000
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         **_SETTINGS,
         "requests_s": "requests per second",
@@ -52,7 +52,7 @@ async def sensors(options: Options) -> AsyncIterator[Row]:
             yield {"linger": linger, "batch": batch, **figures}
 
 
-@measurement(Venue.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **BROKER_CPU}, noisy=True)
+@measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **BROKER_CPU}, noisy=True)
 async def bulk(options: Options) -> AsyncIterator[Row]:
     """One producer writes uncompressed 10 KiB records to one partition as fast as it can.
 

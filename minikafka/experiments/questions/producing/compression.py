@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     BROKER_CPU,
     consume_bulk,
@@ -24,7 +24,7 @@ _AT_BROKER: Final = "zstd at broker"
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "data": "data",
         "codec": "codec",

@@ -5,10 +5,10 @@ from collections.abc import AsyncIterator, Iterator
 from itertools import product
 from typing import Final
 
-from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, Messages
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.raw_producer import RawProducer
-from minikafka.experiments.lab.world import Transcript, World, simulate
+from minikafka.experiments.lab.simulated_cluster import SimulatedCluster, Transcript, simulate
 from minikafka.experiments.table import Row, Table
 from minikafka.testing import Cluster
 from minikafka_client import Producer
@@ -16,20 +16,20 @@ from minikafka_client import Producer
 _ERRORS: Final = {"retriable": "NOT_ENOUGH_REPLICAS", "final": "INVALID_RECORD"}
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def transcript(options: Options) -> Iterator[Row]:
     """A scripted idempotent producer sends batch A, and then batches B and C together.
 
     B is larger than the topic allows. The producer finally resends C in a new epoch. The responses
     come from a real broker.
     """
-    yield from simulate(_converse)
+    yield from simulate(_send_batches)
 
 
-async def _converse(world: World) -> list[Row]:
-    await world.create_topic(configs={"max.message.bytes": "1000"})
-    producer = await RawProducer.connect(world)
-    log = Transcript(world)
+async def _send_batches(cluster: SimulatedCluster) -> list[Row]:
+    await cluster.create_topic(configs={"max.message.bytes": "1000"})
+    producer = await RawProducer.connect(cluster)
+    log = Transcript(cluster)
 
     async def send(name: str, epoch: int, sequence: int, size_bytes: int = 10) -> None:
         log.add("producer", "broker", f"{name}: epoch {epoch}, sequence {sequence}")
@@ -43,7 +43,7 @@ async def _converse(world: World) -> list[Row]:
 
 
 @measurement(
-    Venue.TEST_KIT,
+    Environment.TEST_KIT,
     {
         "error": "error for B",
         "idempotence": "idempotence",
@@ -76,7 +76,7 @@ def explain(transcript: Table, outcomes: Table) -> Answer:
     """Build the answer from the order of the log after each kind of error."""
     logs = {(row["error"], row["idempotence"]): row["log"] for row in outcomes.rows}
     kept, swapped, gap = logs["retriable", "on"], logs["retriable", "off"], logs["final", "on"]
-    refusals = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows
+    rejections = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows
     return Answer(
         summary="""With idempotence, the broker rejects the later batches too, and the producer
             resends them in order. If the error is not retriable, the later batches are written
@@ -90,9 +90,9 @@ def explain(transcript: Table, outcomes: Table) -> Answer:
             prevent gaps. By the time your code learns that B has failed, C may already be in the
             log. If C depends on B, wait for B's acknowledgement before you send C, or send both in
             one transaction.""",
-        charts=[Messages("B fails permanently while C is in flight", transcript)],
+        charts=[SequenceDiagram("B fails permanently while C is in flight", transcript)],
         claims=[
-            Claim("The broker rejects the batch that follows a failed batch", bool(refusals)),
+            Claim("The broker rejects the batch that follows a failed batch", bool(rejections)),
             Claim("A retry with idempotence preserves the order", kept == "A B C D E"),
             Claim("A retry without idempotence changes the order", swapped != "A B C D E"),
             Claim("A non-retriable error leaves a gap in the log", gap == "A C D E"),

@@ -8,7 +8,7 @@ from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.target import Target, open_target
 from minikafka.experiments.table import Row, Table
 
@@ -23,7 +23,7 @@ async def _partitions_of(target: Target, topic: str, keys: Sequence[bytes | None
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "keys": "keys",
         "partitions": "partitions",
@@ -61,7 +61,7 @@ async def skew(options: Options) -> AsyncIterator[Row]:
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "growth": "partitions",
         "moved": "keys moved (%)",

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.target import Target, open_target
 from minikafka.experiments.table import Row, Table, ratio
 from minikafka_client import BrokerError
@@ -18,7 +18,7 @@ _KEYS: Final[Mapping[str, Callable[[int], bytes | None]]] = {
 
 
 @measurement(
-    Venue.ANY_CLUSTER,
+    Environment.ANY_CLUSTER,
     {
         "key": "key",
         "used": "partitions used",
@@ -66,7 +66,7 @@ async def _write_compacted(target: Target, key: bytes | None) -> str:
 def explain(keys: Table) -> Answer:
     """Build the answer, which compares null keys with empty and unique keys."""
     null, empty, unique = map(keys.row, _KEYS)
-    refusals = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
+    rejections = len(keys.where(key="null", compacted="INVALID_RECORD").rows)
     return Answer(
         summary="""The offset identifies a record, so a key is needed only for ordering or
             compaction. Without keys, the producer can choose partitions so that its batches fill
@@ -93,7 +93,7 @@ def explain(keys: Table) -> Answer:
             ),
             Claim("Null keys spread over the partitions (partitions used)", null.used, at_least=12),
             Claim("Empty keys all go to one partition (partitions used)", empty.used, 1, 1),
-            Claim("A compacted topic rejects a null key (rejections)", refusals, 1, 1),
+            Claim("A compacted topic rejects a null key (rejections)", rejections, 1, 1),
         ],
     )
 

@@ -5,7 +5,7 @@ from itertools import accumulate, product
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.loads import (
     THROUGHPUT,
 )
@@ -21,7 +21,7 @@ _BURST_RECORDS: Final = 150
 
 
 @measurement(
-    Venue.TEST_KIT,
+    Environment.TEST_KIT,
     {
         **_SETTINGS,
         **THROUGHPUT,

@@ -23,7 +23,7 @@ _LIMIT_S: Final = 2_000
 _FLUSH_S: Final = 0.001
 
 
-class World:
+class SimulatedCluster:
     """A simulated cluster. `nodes` is keyed by node id, and broker ids start at 1."""
 
     def __init__(self, loop: SimLoop, topology: str, settings: Mapping[str, str]) -> None:
@@ -104,9 +104,9 @@ class World:
 class Transcript:
     """A log of messages, as rows with the `TRANSCRIPT` columns. Times start at the first row."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, cluster: SimulatedCluster) -> None:
         self.rows: list[Row] = []
-        self._loop = world.loop
+        self._loop = cluster.loop
         self._started_s = 0.0
 
     def add(self, sender: str, receiver: str, message: str) -> None:
@@ -129,15 +129,17 @@ def simulate(
     The simulation is deterministic, so every run returns the same result.
     """
 
-    async def play(world: World) -> T:
-        await world.start()
-        return await scenario(world, *arguments)
+    async def run_scenario(cluster: SimulatedCluster) -> T:
+        await cluster.start()
+        return await scenario(cluster, *arguments)
 
     # Free the previous cluster now, because garbage collection is off during a simulation.
     gc.collect()
     with simulation("experiment", limit_s=_LIMIT_S) as loop:
         try:
-            result: T = loop.run_until_complete(play(World(loop, topology, settings or {})))
+            result: T = loop.run_until_complete(
+                run_scenario(SimulatedCluster(loop, topology, settings or {}))
+            )
         except SimulationError as error:
             raise ExperimentError(
                 f"the simulation did not finish: {loop.errors or error}"

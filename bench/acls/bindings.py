@@ -18,13 +18,13 @@ def all_acls() -> list[AclCreation]:
     """Return 1,000 distinct ACLs, half of which have prefixed patterns."""
     return [
         acl
-        for team, neighbour in zip(_TEAMS, (*_TEAMS[1:], _TEAMS[0]), strict=True)
+        for team, neighbor in zip(_TEAMS, (*_TEAMS[1:], _TEAMS[0]), strict=True)
         for number, user in enumerate(services(team))
-        for acl in _acls_of(user, number, team, neighbour)
+        for acl in _acls_of(user, number, team, neighbor)
     ]
 
 
-def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreation]:
+def _acls_of(user: str, number: int, team: str, neighbor: str) -> list[AclCreation]:
     """Return the ten ACLs of one service.
 
     The service may use its team's resources except for private topics, and may read three topics of
@@ -32,7 +32,7 @@ def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreat
     """
     topic, prefixed, literal = ResourceType.TOPIC, PatternType.PREFIXED, PatternType.LITERAL
     allow, read, write = PermissionType.ALLOW, AclOperation.READ, AclOperation.WRITE
-    rights = [
+    bindings = [
         (allow, write, topic, prefixed, f"{team}-"),
         (allow, read, topic, prefixed, f"{team}-"),
         (allow, read, ResourceType.GROUP, prefixed, f"{team}-"),
@@ -40,9 +40,9 @@ def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreat
         (PermissionType.DENY, AclOperation.ALL, topic, prefixed, f"{team}-private-"),
         (allow, write, topic, literal, "audit"),
         (allow, write, topic, literal, f"dead-letters-{user}"),
-        (allow, read, topic, literal, f"{neighbour}-orders-1"),
-        (allow, read, topic, literal, f"{neighbour}-services-{number}"),
-        (allow, read, topic, literal, f"{neighbour}-services-{number + _SERVICES_PER_TEAM}"),
+        (allow, read, topic, literal, f"{neighbor}-orders-1"),
+        (allow, read, topic, literal, f"{neighbor}-services-{number}"),
+        (allow, read, topic, literal, f"{neighbor}-services-{number + _SERVICES_PER_TEAM}"),
     ]
     return [
         AclCreation(
@@ -54,5 +54,5 @@ def _acls_of(user: str, number: int, team: str, neighbour: str) -> list[AclCreat
             operation=operation,
             permission_type=permission,
         )
-        for permission, operation, resource_type, pattern_type, name in rights
+        for permission, operation, resource_type, pattern_type, name in bindings
     ]
