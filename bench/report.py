@@ -110,7 +110,7 @@ def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequen
 def print_and_save(
     scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
 ) -> None:
-    """Print the table of results, and save all rounds in a JSON file whose name has `prefix`."""
+    """Print the table of results, and save all rounds in a JSON file named with `prefix`."""
     print(table_markdown(table(scenarios, results, names)))
     path = write_json(scenarios, results, names, prefix)
     print(f"\n{closing_line(len(results[scenarios[0].name][names[0]]), path)}")

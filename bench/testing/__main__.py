@@ -1,4 +1,4 @@
-"""Time the test kit's fixtures in fresh pytest processes. This takes one to two minutes."""
+"""Time the test kit's fixtures in fresh pytest processes. This takes about a minute."""
 
 import argparse
 import json

@@ -119,6 +119,19 @@ async def _split(cluster: SimulatedCluster) -> list[Row]:
     ]
 
 
+def _charts(outages: Table, split: Table) -> list[Bars]:
+    return [
+        Bars("Longest pause in writes after a fault", outages, "fault", "writes_s"),
+        Bars(
+            "Longest pause in metadata changes during a 20 s fault",
+            outages,
+            "fault",
+            "changes_s",
+        ),
+        Bars("Records lost in a network split of 20 s", split, "client", "lost"),
+    ]
+
+
 def explain(outages: Table, split: Table) -> Answer:
     """Build the answer, which compares the effects on writes and on metadata changes."""
     stopped, killed, silent, *controllers = map(outages.row, _FAULTS)
@@ -152,16 +165,7 @@ def explain(outages: Table, split: Table) -> Answer:
 
             Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
             timeout and `request.timeout.ms`.""",
-        charts=[
-            Bars("Longest pause in writes after a fault", outages, "fault", "writes_s"),
-            Bars(
-                "Longest pause in metadata changes during a 20 s fault",
-                outages,
-                "fault",
-                "changes_s",
-            ),
-            Bars("Records lost in a network split of 20 s", split, "client", "lost"),
-        ],
+        charts=_charts(outages, split),
         claims=[
             Claim(
                 "When the leader loses power, writes pause for about one broker session (s)",

@@ -75,6 +75,25 @@ async def broker(options: Options) -> AsyncIterator[Row]:
                 yield {"chunk": chunk, "path": path, **figures}
 
 
+def _charts(calls: Table) -> list[Bars]:
+    return [
+        Bars(
+            "CPU cost of sending from the page cache",
+            calls.where(cache="warm"),
+            "chunk",
+            "client_cpu",
+            "method",
+        ),
+        Bars(
+            "Throughput with a warm and a cold cache, 1 MiB per response",
+            calls.where(chunk=1_024),
+            "cache",
+            "mb_s",
+            "method",
+        ),
+    ]
+
+
 def explain(calls: Table, broker: Table) -> Answer:
     """Build the answer, which compares sendfile with copying for large and small responses."""
     copied, mapped, direct = (calls.row("warm", 1_024, method) for method in METHODS)
@@ -106,22 +125,7 @@ def explain(calls: Table, broker: Table) -> Answer:
             With TLS, the bytes on the network differ from the bytes on disk. Like Apache Kafka,
             minikafka then reads and encrypts the data separately for each consumer. Allow for that
             CPU time before you enable TLS.""",
-        charts=[
-            Bars(
-                "CPU cost of sending from the page cache",
-                calls.where(cache="warm"),
-                "chunk",
-                "client_cpu",
-                "method",
-            ),
-            Bars(
-                "Throughput with a warm and a cold cache, 1 MiB per response",
-                calls.where(chunk=1_024),
-                "cache",
-                "mb_s",
-                "method",
-            ),
-        ],
+        charts=_charts(calls),
         claims=[
             Claim(
                 "For 1 MiB responses, sendfile uses less CPU than read and write (ratio)",

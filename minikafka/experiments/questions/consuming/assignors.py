@@ -130,6 +130,32 @@ async def _overload(cluster: SimulatedCluster, case: str, name: str) -> float:
     return max(loads) * sum(capacities.values()) / sum(traffic.values())
 
 
+def _charts(departure: Table, custom: Table) -> list[Bars]:
+    return [
+        Bars(
+            "Partitions moved when one member leaves",
+            departure,
+            "assignor",
+            "moved_percent",
+            "members",
+        ),
+        Bars(
+            "Processing pause when one member leaves",
+            departure,
+            "assignor",
+            "pause_s",
+            "members",
+        ),
+        Bars(
+            "Load imbalance with built-in and custom assignors",
+            custom,
+            "case",
+            "overload",
+            "assignor",
+        ),
+    ]
+
+
 def explain(departure: Table, custom: Table) -> Answer:
     """Build the answer, which compares the assignors in the largest group."""
     ranged, robin, sticky, cooperative, modern = (departure.row(200, name) for name in PROTOCOLS)
@@ -159,29 +185,7 @@ def explain(departure: Table, custom: Table) -> Answer:
             in traffic. The two assignors below reduce that to {own[0]:.1f} and {own[1]:.1f}. To use
             one, pass it to the consumer, as in `Consumer(assignors=[by_capacity(4)])`. Both require
             the classic protocol, and neither is sticky.""",
-        charts=[
-            Bars(
-                "Partitions moved when one member leaves",
-                departure,
-                "assignor",
-                "moved_percent",
-                "members",
-            ),
-            Bars(
-                "Processing pause when one member leaves",
-                departure,
-                "assignor",
-                "pause_s",
-                "members",
-            ),
-            Bars(
-                "Load imbalance with built-in and custom assignors",
-                custom,
-                "case",
-                "overload",
-                "assignor",
-            ),
-        ],
+        charts=_charts(departure, custom),
         claims=[
             Claim(
                 "The sticky assignors move only the partitions of the member that left "

@@ -46,7 +46,7 @@ def classic(options: Options) -> Iterator[Row]:
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def modern(options: Options) -> Iterator[Row]:
-    """The same change happens in a KIP-848 group.
+    """Member A owns four partitions, and member B joins a group that uses KIP-848.
 
     Every message is a ConsumerGroupHeartbeat request or response.
     """
