@@ -1,6 +1,7 @@
-"""`python -m bench`: compare the brokers, print tables with ratios, write JSON.
+"""Compare minikafka with Apache Kafka, print tables with ratios, and save all rounds as JSON.
 
-With --report, as in `make bench`, the experiments follow, and one HTML page has all results.
+With --report, which `make bench` passes, also run the experiments and write all results to one HTML
+page.
 """
 
 import argparse
@@ -15,7 +16,7 @@ from pathlib import Path
 from harness import apache
 from harness.broker import Software
 
-from bench import everyday, report
+from bench import RESULTS, everyday, report
 from bench.cluster.comparison import ClusterComparison
 from bench.comparison import BASELINE, FIRST_WARM_UP_FACTOR, BrokerComparison, Results
 from bench.everyday.load import Load, cold_notices, runnable
@@ -30,6 +31,7 @@ from minikafka.experiments.errors import missing_extra
 from minikafka.experiments.experiment import Experiment, Options
 from minikafka.experiments.lab.meters import OtherLoad
 from minikafka.experiments.report.files import write_html
+from minikafka.experiments.report.markdown import table_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.runner import (
     describe_plan,
@@ -38,62 +40,69 @@ from minikafka.experiments.runner import (
     run_all,
 )
 
-RESULTS = Path(__file__).with_name("results")
 PAGE = RESULTS / "report.html"
-# Of one round on two idle cores: of a load, and of a scenario with its share of warming up.
+# These are estimates of one round's duration on two idle cores, for an everyday load and for a
+# scenario. The estimate for a scenario includes its share of the warm-up.
 LOAD_ROUND_S = 4.0
 ROUND_S = {Software.MINIKAFKA: 2.0, Software.APACHE: 5.0}
 NAMES = {Software.MINIKAFKA: "minikafka", Software.APACHE: "Apache Kafka"}
-BASELINE_HELP = "another checkout, in place of Apache Kafka; beside it with --reference kafka"
+BASELINE_HELP = (
+    "compare with another checkout of minikafka instead of Apache Kafka; add --reference kafka "
+    "to compare with both"
+)
+ROUNDS_HELP = "number of rounds per scenario (default: %(default)s)"
+DIRECTORY_HELP = "where the brokers store their data (default: the system's temporary directory)"
+STRICT_HELP = "exit with status 1 if a goal is missed"
+ONLY_HELP = "run only this scenario; may be repeated"
 EVERYDAY = (
     "Everyday loads",
-    "Real clients: franz-go, librdkafka and kafka-producer-perf-test. Every record is counted.",
+    "These loads come from real clients: franz-go, librdkafka and kafka-producer-perf-test. The "
+    "benchmark checks that no record is lost or duplicated.",
 )
 SINGLE_COSTS = (
-    "Start, memory and single costs",
-    "A raw client with records of one size for one partition. The floor is what this machine "
-    "needs to move the same bytes and do nothing else.",
+    "Startup, memory and microbenchmarks",
+    "A minimal client sends records of one size to one partition. The floor column shows the "
+    "cost of a server that only moves the same bytes, which is the lower limit on this machine.",
 )
 
 
 def arguments() -> argparse.Namespace:
     software = [member.value for member in Software]
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="alternations per scenario")
+    parser.add_argument("--rounds", type=int, default=5, help=ROUNDS_HELP)
     parser.add_argument(
         "--only",
         action="append",
         metavar="PREFIX",
-        help=f"scenarios whose names start like this; '{everyday.GROUP}' is the first table, "
-        f"'{everyday.TLS}' three of its loads with TLS",
+        help=f"run only the scenarios whose names start with PREFIX; '{everyday.GROUP}' selects "
+        f"the everyday loads, and '{everyday.TLS}' selects three of them with TLS",
     )
     parser.add_argument(
         "--warm-up",
         type=float,
         default=1.0,
         metavar="FACTOR",
-        help="stretch or shrink the time that Apache Kafka may take to warm up",
+        help="multiply the time limit for Apache Kafka's warm-up by FACTOR",
     )
-    parser.add_argument("--subject", choices=software, default="minikafka")
+    parser.add_argument(
+        "--subject", choices=software, default="minikafka", help="the broker to measure"
+    )
     parser.add_argument(
         "--reference",
         choices=[*software, "none"],
-        help="by default kafka, which is left out without Java ≥ 17 or a way to fetch it",
+        help="the broker to compare with (default: kafka, which is skipped if Java 17 or later is "
+        "missing or Kafka cannot be downloaded)",
     )
-    parser.add_argument(
-        "--directory", type=Path, help="where the brokers keep their data (default: a scratch one)"
-    )
-    parser.add_argument(
-        "--strict", action="store_true", help="exit 1 when a promise of the table is missed"
-    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
-    parser.add_argument("--list", action="store_true", help="name the scenarios and end")
+    parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     parser.add_argument(
         "--report",
         action="store_true",
-        help="also run the experiments (not with --only) and write an HTML page",
+        help="write an HTML report; without --only, also run the experiments and include them",
     )
-    parser.add_argument("--full", action="store_true", help="the full form of the experiments")
+    parser.add_argument("--full", action="store_true", help="run the experiments at full size")
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
@@ -105,15 +114,17 @@ def arguments() -> argparse.Namespace:
 def contestants(
     subject: str, reference: str | None, baseline: Path | None = None
 ) -> dict[str, Software]:
-    """Subject, reference and baseline by their names in the report.
+    """Return the subject, the reference and the baseline, keyed by their names in the report.
 
-    With no reference named, it is Apache Kafka unless there is a baseline. Apache Kafka against
-    itself shows what the noise is.
+    The default reference is Apache Kafka, or none if a baseline is given. Comparing Apache Kafka
+    with itself shows the measurement noise.
     """
     if baseline is not None and not (baseline / "minikafka").is_dir():
-        sys.exit(f"{baseline} is no checkout of minikafka")
+        sys.exit(f"--baseline {baseline} is not a checkout of minikafka")
     if subject == "kafka" and not apache.available():
-        sys.exit("--subject kafka needs Apache Kafka")
+        sys.exit(
+            "--subject kafka needs Apache Kafka, which is not available; install Java and Maven"
+        )
     chosen = {NAMES[Software(subject)]: Software(subject)}
     reference = reference or ("none" if baseline else "kafka")
     if reference == "minikafka" or (reference == "kafka" and apache.available()):
@@ -125,7 +136,7 @@ def contestants(
 
 
 def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
-    """What `--only` chooses for the first table and for the second."""
+    """Return the everyday loads and the single-broker scenarios that `--only` selects."""
     loads, scenarios = everyday.all_loads(), all_scenarios()
     if not only:
         return loads, [scenario for scenario in scenarios if not scenario.extra]
@@ -135,7 +146,7 @@ def selected(only: list[str] | None) -> tuple[list[Load], list[Scenario]]:
     loads += [load for load in with_tls if load.name.startswith(tuple(only))]
     scenarios = [scenario for scenario in scenarios if scenario.name.startswith(tuple(only))]
     if not loads and not scenarios:
-        sys.exit(f"no scenario starts with {' or '.join(only)}")
+        sys.exit(f"no scenario name starts with {' or '.join(only)}")
     return loads, scenarios
 
 
@@ -146,7 +157,7 @@ def announce(
     scenario_count: int,
     experiments: Sequence[Experiment],
 ) -> None:
-    """Say what will happen and how long it takes, before anything is started."""
+    """Print which benchmarks will run and how long they are expected to take."""
     seconds = 0.0
     for software in competing.values():
         seconds += scenario_count * options.rounds * ROUND_S[software]
@@ -156,14 +167,14 @@ def announce(
             firsts = {load.node_count: load.warm_up_at_most_s for load in reversed(loads)}
             seconds += (FIRST_WARM_UP_FACTOR - 1) * sum(firsts.values())
     lines = [
-        f"Benchmark of {', '.join(competing)}; about {duration_text(seconds)}: "
-        f"{len(loads) + scenario_count} scenarios, {options.rounds} rounds each."
+        f"Running {len(loads) + scenario_count} scenario(s) with {options.rounds} round(s) each "
+        f"on {', '.join(competing)}. This takes about {duration_text(seconds)}."
     ]
     if experiments:
         lines.append(describe_plan(experiments, Options(options.full)))
         seconds += sum(each.duration_s(options.full) for each in experiments)
     if options.report:
-        lines.append(f"In about {duration_text(seconds)} the report will be in {PAGE}")
+        lines.append(f"The report will be written to {PAGE} in about {duration_text(seconds)}.")
     print(*lines, sep="\n", end="\n\n", flush=True)
 
 
@@ -173,19 +184,22 @@ def compare(
     loads: Sequence[Load],
     scenarios: Sequence[Scenario],
 ) -> Results:
-    """Run all rounds. Raises LoadFailed if a load's client fails or its records do not add up."""
+    """Run all rounds and return the results.
+
+    Raises `LoadFailed` if the client of a load fails, or if records are lost or duplicated.
+    """
     with tempfile.TemporaryDirectory(prefix="minikafka-bench-", dir=options.directory) as scratch:
         terms = (competing, options.rounds, Path(scratch), options.baseline)
-        # Without `machine_awake`: a broker under such a load sleeps between requests wherever it
-        # runs, and being woken is a part of what it costs.
+        # The everyday loads run without `machine_awake`. In production a broker also sleeps between
+        # requests under such a load, so waking it is part of the cost.
         with_tls = [load for load in loads if load.name.startswith(everyday.TLS)]
-        of_loads, of_tls = ClusterComparison(*terms), TlsComparison(*terms)
-        of_loads.run([load for load in loads if load not in with_tls])
-        of_tls.run(with_tls)
-        of_scenarios = BrokerComparison(*terms)
+        load_comparison, tls_comparison = ClusterComparison(*terms), TlsComparison(*terms)
+        load_comparison.run([load for load in loads if load not in with_tls])
+        tls_comparison.run(with_tls)
+        scenario_comparison = BrokerComparison(*terms)
         with machine_awake():
-            of_scenarios.run(scenarios)
-    return of_loads.results | of_tls.results | of_scenarios.results
+            scenario_comparison.run(scenarios)
+    return load_comparison.results | tls_comparison.results | scenario_comparison.results
 
 
 def main() -> int:
@@ -197,15 +211,16 @@ def main() -> int:
         return 0
     for each in chosen:
         each.warm_up_at_most_s *= options.warm_up
-    # A thousand idle connections here and in the broker, which inherits the limit.
+    # The `idle-connections` scenario needs a thousand descriptors in this process and in the
+    # broker, which inherits the limit.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 65_536), hard))
     competing = contestants(options.subject, options.reference, options.baseline)
-    loads, left_out = runnable(loads)
+    loads, skipped = runnable(loads)
     if not loads and not scenarios:
-        sys.exit("\n".join(left_out))
-    for sentence in left_out:
-        print(sentence)
+        sys.exit("\n".join(skipped))
+    for message in skipped:
+        print(message)
     experiments = EXPERIMENTS if options.report and not options.only else ()
     announce(options, competing, loads, len(scenarios), experiments)
     other_load = OtherLoad()
@@ -215,17 +230,17 @@ def main() -> int:
     sections = [section for section in both if section.scenarios]
     measured = [each for section in sections for each in section.scenarios]
     for section in sections:
-        print(f"\n{section.title}\n\n{report.table(section.scenarios, results, names)}")
-    path = report.write_json(measured, results, names, RESULTS)
-    notices = left_out + cold_notices(loads, results)
-    closing = f"Medians of {options.rounds} rounds; every round is in {path}"
-    print("", *notices, closing, sep="\n", flush=True)
+        table = report.table(section.scenarios, results, names)
+        print(f"\n{section.title}\n\n{table_markdown(table)}")
+    path = report.write_json(measured, results, names)
+    notices = skipped + cold_notices(loads, results)
+    print("", *notices, report.closing_line(options.rounds, path), sep="\n", flush=True)
     if options.report:
         command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
         page = comparison_page(sections, results, names, command, other_load.cores(), notices)
         answers = run_all(experiments, Options(options.full), RESULTS, sys.stderr)
         write_html([page, *map(page_of, answers)], PAGE)
-        print(f"\nThe report: {PAGE}")
+        print(f"\nThe report was written to {PAGE}")
         if len(answers) < len(experiments):
             return 1
     return 1 if options.strict and report.missed(measured, results, names) else 0
@@ -236,6 +251,6 @@ if __name__ == "__main__":
         with interrupt_on_termination():
             sys.exit(main())
     except LoadFailed as error:
-        sys.exit(f"The benchmark has failed: {error}")
+        sys.exit(f"The benchmark failed: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -1,8 +1,9 @@
-"""The machine's floor: a server that moves a scenario's bytes and does nothing else.
+"""The floor: a minimal server that shows the lowest possible cost of a scenario on this machine.
 
-For a Produce it receives the frame, computes its CRC-32C, appends it to a file and answers. For a
-Fetch it sends a piece of a file with sendfile. It is a Python loop around those system calls, with
-no event loop, parsing, index or state, and the brokers' client drives it.
+For a Produce request, the server receives the frame, computes its CRC-32C, appends it to a file and
+responds. For a Fetch request, it sends part of a file with sendfile. The server is a Python loop
+around those system calls, with no event loop, parsing, index or state. It is measured with the same
+client as the brokers.
 """
 
 import os
@@ -23,14 +24,14 @@ from bench.client import connect
 from bench.frames import FETCH_RECORDS_AT, Fetch, Produce
 
 Serve = Callable[[socket.socket, memoryview], None]
-"""Answers the whole frames that have come on a connection."""
+"""A function that responds to the complete request frames received on a connection."""
 _FRAMES_PER_READ = 8
 _NO_TAGS = bytes(3)
-"""What follows the records in a Fetch response."""
+"""The empty tagged fields that follow the records in a Fetch response."""
 
 
 class Floor(NamedTuple):
-    """A running server."""
+    """The address and process id of a running floor server."""
 
     host: str
     port: int
@@ -39,9 +40,12 @@ class Floor(NamedTuple):
 
 @contextmanager
 def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterator[Floor]:
-    """Takes this request, again and again; it is answered when `followers` have taken it, too."""
+    """Run a server that stores copies of one Produce request.
+
+    The server responds to a request after all `followers` have stored it too.
+    """
     size = len(produce.frame)
-    answer = _empty_frame(produce.answer_bytes)
+    response = _empty_frame(produce.response_bytes)
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log, ExitStack() as stack:
         links = [stack.enter_context(connect(each.host, each.port)) for each in followers]
 
@@ -50,12 +54,12 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
                 frame = frames[start : start + size]
                 crc32c(frame)
                 log.write(frame)
-            answers = answer * (len(frames) // size)
+            responses = response * (len(frames) // size)
             for link in links:
                 os.sendfile(link.fileno(), log.fileno(), log.tell() - len(frames), len(frames))
             for link in links:
-                link.recv(len(answers), socket.MSG_WAITALL)
-            connection.sendall(answers)
+                link.recv(len(responses), socket.MSG_WAITALL)
+            connection.sendall(responses)
 
         with _running(size, serve) as floor:
             yield floor
@@ -63,7 +67,7 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
 
 @contextmanager
 def for_replication(produce: Produce, directory: Path) -> Iterator[list[Floor]]:
-    """A leader and two followers."""
+    """Run a leader and two followers that replicate copies of one Produce request."""
     with (
         for_produce(produce, directory) as first,
         for_produce(produce, directory) as second,
@@ -74,19 +78,20 @@ def for_replication(produce: Produce, directory: Path) -> Iterator[list[Floor]]:
 
 @contextmanager
 def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Iterator[Floor]:
-    """Answers this request with the next `size` bytes of a file."""
+    """Run a server that responds to each Fetch request with the next `size` bytes of a file."""
     head = bytes(FETCH_RECORDS_AT) + uvarint(size + 1)
     head = (len(head) + size + len(_NO_TAGS)).to_bytes(4) + head
     positions = cycle(range(0, log_bytes - size, size))
     with tempfile.TemporaryFile(dir=directory, buffering=0) as log:
-        for _ in range(0, log_bytes, 1 << 14):  # in pieces, as a broker's page cache is filled
+        # Write in small pieces, so that the page cache is filled as a broker would fill it.
+        for _ in range(0, log_bytes, 1 << 14):
             log.write(bytes(1 << 14))
 
         def serve(connection: socket.socket, frames: memoryview) -> None:
             for _ in range(len(frames) // len(fetch.frame)):
                 connection.sendall(head, socket.MSG_MORE)
                 sent = os.sendfile(connection.fileno(), log.fileno(), next(positions), size)
-                assert sent == size, "a blocking socket takes all of it"
+                assert sent == size, "sendfile on a blocking socket must send all bytes"
                 connection.sendall(_NO_TAGS)
 
         with _running(len(fetch.frame), serve) as floor:
@@ -94,12 +99,12 @@ def for_fetch(fetch: Fetch, size: int, log_bytes: int, directory: Path) -> Itera
 
 
 @contextmanager
-def for_request(request_bytes: int, answer_bytes: int) -> Iterator[Floor]:
-    """Answers each request of this size with so many bytes from memory."""
-    answer = _empty_frame(answer_bytes)
+def for_request(request_bytes: int, response_bytes: int) -> Iterator[Floor]:
+    """Run a server that returns `response_bytes` of data for each request of `request_bytes`."""
+    response = _empty_frame(response_bytes)
 
     def serve(connection: socket.socket, frames: memoryview) -> None:
-        connection.sendall(answer * (len(frames) // request_bytes))
+        connection.sendall(response * (len(frames) // request_bytes))
 
     with _running(request_bytes, serve) as floor:
         yield floor

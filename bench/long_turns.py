@@ -1,10 +1,9 @@
-"""How long one request, or the broker's periodic work, keeps everybody else waiting.
+"""Measure how long large requests and periodic tasks block the broker's event loop.
 
-    python -m bench.long_turns [--groups 100000] [--partitions 10000] [--segments 10000]
-
-The figure is the longest turn of the broker's loop in CPU time, so a busy machine changes little.
-It ends with 1 if one is above 100 ms, other than a change of all partitions at once, which is one
-step (ADR 41). All groups are in one partition of `__consumer_offsets`.
+Each figure is the longest event loop iteration in CPU time, so other load on the machine has little
+effect. The exit status is 1 if an iteration takes more than 100 ms. Changes to all partitions at
+once are exempt, because the broker applies them in a single step (ADR 41). All groups are stored in
+one partition of `__consumer_offsets`.
 """
 
 import argparse
@@ -55,7 +54,11 @@ _CLUSTER_ID = "bG9uZy10dXJucy1iZW5jaA"
 
 
 def serve(directory: str, given: dict[str, str]) -> int:
-    """A broker that prints its port, and then for each line on stdin its longest turn in ms."""
+    """Run a broker that reports the duration of its longest event loop iteration.
+
+    The broker first prints its port. For each line on stdin, it then prints the longest iteration
+    since the previous line, in milliseconds.
+    """
     longest_s = 0.0
 
     def measure(last_s: float) -> None:
@@ -64,16 +67,16 @@ def serve(directory: str, given: dict[str, str]) -> int:
         longest_s = max(longest_s, now_s - last_s)
         asyncio.get_running_loop().call_later(0.001, measure, now_s)
 
-    def tell() -> None:
+    def print_longest() -> None:
         nonlocal longest_s
-        if not os.read(0, 1):  # the benchmark has been killed
+        if not os.read(0, 1):  # End of file means that the benchmark process was killed.
             asyncio.get_running_loop().remove_reader(0)
             return
         print(longest_s * 1000, flush=True)
         longest_s = 0.0
 
     def announce(clients: Addresses, *others: object) -> str:
-        asyncio.get_running_loop().add_reader(0, tell)
+        asyncio.get_running_loop().add_reader(0, print_longest)
         measure(time.thread_time())
         return str(clients[0][2])
 
@@ -93,38 +96,41 @@ def serve(directory: str, given: dict[str, str]) -> int:
     return run_broker(settings, cluster_id=_CLUSTER_ID, announce=announce, parent=os.getppid())
 
 
-class Measured:
-    """A broker's process, a client of it, and the figures so far."""
+class MonitoredBroker:
+    """A broker process, a client connected to it, and the longest iteration measured so far."""
 
     def __init__(self, process: subprocess.Popen[str], peer: Peer) -> None:
         self.process = process
         self.peer = peer
         self.worst_ms = 0.0
 
-    def _longest_turn_ms(self) -> float:
+    def _longest_iteration_ms(self) -> float:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
-        self.peer.broker_ids()  # the turn before has ended
+        self.peer.broker_ids()  # A round trip ensures that the previous iteration has finished.
         print(file=self.process.stdin, flush=True)
         return float(self.process.stdout.readline())
 
     def during(self, title: str, action: Callable[[], object]) -> None:
-        """Print the longest turn while this happens."""
-        self._longest_turn_ms()
+        """Call `action` and print the broker's longest event loop iteration during that call."""
+        self._longest_iteration_ms()
         action()
-        longest_ms = self._longest_turn_ms()
+        longest_ms = self._longest_iteration_ms()
         self.worst_ms = max(self.worst_ms, longest_ms)
         print(f"{longest_ms:7.1f} ms  {title}", flush=True)
 
     def request(self, title: str, request: Message, version: int) -> None:
-        """The same for one request, whose answer is received and not decoded."""
+        """Send a request and print the longest iteration. The response is not decoded."""
         frame = framed(request, version)
         self.during(title, lambda: self.peer.ask(frame))
 
 
 @contextmanager
-def running(directory: str, *settings: str) -> Iterator[Measured]:
-    """A broker on this directory, stopped in order at the end; `settings` are KEY=VALUE."""
+def running(directory: str, *settings: str) -> Iterator[MonitoredBroker]:
+    """Run a broker on `directory`, and shut it down gracefully when the block exits.
+
+    Each of `settings` has the form KEY=VALUE.
+    """
     command = [sys.executable, "-m", "bench.long_turns", "--serve", directory, *settings]
     with subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -132,7 +138,7 @@ def running(directory: str, *settings: str) -> Iterator[Measured]:
         try:
             assert process.stdout is not None
             with Peer("127.0.0.1", int(process.stdout.readline()), 600) as peer:
-                yield Measured(process, peer)
+                yield MonitoredBroker(process, peer)
         finally:
             process.terminate()
             process.wait()
@@ -162,21 +168,21 @@ def _create(
     ]
     response = peer.call(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=600_000), 7)
     if refused := [topic for topic in response.topics if topic.error_code]:
-        raise SystemExit(f"a topic is refused: {refused[0]}")
+        raise SystemExit(f"the broker refused to create a topic: {refused[0]}")
 
 
-def _search(topics: Iterable[str], timestamp: int) -> Message:
+def _list_offsets_request(topics: Iterable[str], timestamp: int) -> Message:
     wanted = [list_offsets.ListOffsetsPartition(partition_index=0, timestamp=timestamp)]
-    asked = [list_offsets.ListOffsetsTopic(name=name, partitions=wanted) for name in topics]
-    return list_offsets.ListOffsetsRequest(replica_id=-1, topics=asked)
+    options = [list_offsets.ListOffsetsTopic(name=name, partitions=wanted) for name in topics]
+    return list_offsets.ListOffsetsRequest(replica_id=-1, topics=options)
 
 
-def _deletion(name: str) -> Message:
+def _delete_topic_request(name: str) -> Message:
     return delete_topics.DeleteTopicsRequest(topic_names=[name], timeout_ms=600_000)
 
 
 def many_groups(directory: str, count: int) -> float:
-    """As many groups with one offset each, and as many transactional ids."""
+    """Measure requests on `count` groups with one offset each, and `count` transactional ids."""
     ids = [f"console-consumer-{number}" for number in range(count)]
     offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=0)]
     topics = [offset_commit.OffsetCommitRequestTopic(name="t", partitions=offsets)]
@@ -188,34 +194,38 @@ def many_groups(directory: str, count: int) -> float:
             while peer.call(lookup, 2).error_code:
                 time.sleep(0.1)
         commits = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
-        broker.during("committing for each group", lambda: _pipelined(peer, commits, 8))
+        broker.during("OffsetCommit for each group", lambda: _pipelined(peer, commits, 8))
         new_id = init_producer_id.InitProducerIdRequest
         _pipelined(peer, (new_id(transactional_id=t, transaction_timeout_ms=1000) for t in ids), 4)
         broker.request("ListGroups", list_groups.ListGroupsRequest(), 5)
         stable = list_groups.ListGroupsRequest(states_filter=["Stable"])
-        broker.request("ListGroups that finds none", stable, 5)
+        broker.request("ListGroups with a filter that matches no group", stable, 5)
         broker.request("ListTransactions", list_transactions.ListTransactionsRequest(), 1)
         description = describe_groups.DescribeGroupsRequest(groups=ids)
-        broker.request("DescribeGroups of all", description, 5)
+        broker.request("DescribeGroups for all groups", description, 5)
         modern = consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=ids)
-        broker.request("ConsumerGroupDescribe of all", modern, 1)
+        broker.request("ConsumerGroupDescribe for all groups", modern, 1)
         share = share_group_describe.ShareGroupDescribeRequest(group_ids=ids)
-        broker.request("ShareGroupDescribe of all", share, 1)
+        broker.request("ShareGroupDescribe for all groups", share, 1)
         groups = [offset_fetch.OffsetFetchRequestGroup(group_id=g, topics=None) for g in ids]
-        broker.request("OffsetFetch of all", offset_fetch.OffsetFetchRequest(groups=groups), 8)
-        broker.during("periodic work: expiry", lambda: time.sleep(2 * PERIOD_S))
-        broker.request("DeleteTopics of what all have read", _deletion("t"), 5)
-        broker.during("their offsets go", lambda: time.sleep(PERIOD_S))
+        broker.request(
+            "OffsetFetch for all groups", offset_fetch.OffsetFetchRequest(groups=groups), 8
+        )
+        broker.during("periodic expiration checks", lambda: time.sleep(2 * PERIOD_S))
+        broker.request(
+            "DeleteTopics for the topic that all groups consume", _delete_topic_request("t"), 5
+        )
+        broker.during("removing the deleted topic's offsets", lambda: time.sleep(PERIOD_S))
         _create(peer, ["t"], 1)
         again = (offset_commit.OffsetCommitRequest(group_id=g, topics=topics) for g in ids)
         _pipelined(peer, again, 8)
         deletion = delete_groups.DeleteGroupsRequest(groups_names=ids)
-        broker.request("DeleteGroups of all", deletion, 2)
+        broker.request("DeleteGroups for all groups", deletion, 2)
         return broker.worst_ms
 
 
 def many_partitions(directory: str, count: int) -> float:
-    """As many topics of one partition."""
+    """Measure requests on `count` topics that have one partition each."""
     names = [f"topic-{number}" for number in range(count)]
     with running(directory) as broker:
         for at in range(0, count, 500):
@@ -231,47 +241,51 @@ def many_partitions(directory: str, count: int) -> float:
             for name in names
         ]
         configs = describe_configs.DescribeConfigsRequest(resources=resources)
-        broker.request("DescribeConfigs of all", configs, 4)
-        broker.request("ListOffsets of all", _search(names, 1), 7)
+        broker.request("DescribeConfigs for all topics", configs, 4)
+        broker.request("ListOffsets for all topics", _list_offsets_request(names, 1), 7)
         _create(broker.peer, ["a-change"], 1)
-        title = "periodic work: retention, checkpoints, a snapshot of the metadata"
+        title = "periodic retention checks, checkpoints and a metadata snapshot"
         broker.during(title, lambda: time.sleep(2 * PERIOD_S))
         return broker.worst_ms
 
 
-def changes_of_all(directory: str, count: int) -> float:
-    """One topic with as many partitions on two brokers, of which the measured is the controller."""
+def bulk_partition_changes(directory: str, count: int) -> float:
+    """Measure changes to all `count` partitions of a topic that is replicated on two brokers.
+
+    The measured broker is also the controller. These changes have no goal, so the result is always
+    0.
+    """
     port = free_port()
     voters = f"controller.quorum.voters=1@127.0.0.1:{port}", "controller.listener.names=CONTROLLER"
     listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"
     with running(f"{directory}/1", *voters, listeners) as broker:
 
-        def until_it_has_logs(log_count: int) -> None:
+        def wait_for_log_count(log_count: int) -> None:
             while len(list(Path(directory, "1").glob("t-*[0-9]/"))) != log_count:
                 time.sleep(1)
 
         def create() -> None:
             _create(broker.peer, ["t"], count, replicas=2)
-            until_it_has_logs(count)
+            wait_for_log_count(count)
 
-        def lose_other() -> None:
+        def kill_other_broker() -> None:
             other.process.kill()
             while len(broker.peer.broker_ids()) > 1:
                 time.sleep(0.2)
 
         def delete() -> None:
-            broker.peer.call(_deletion("t"), 5)
-            until_it_has_logs(0)
+            broker.peer.call(_delete_topic_request("t"), 5)
+            wait_for_log_count(0)
 
         with running(f"{directory}/2", *voters, "node.id=2", "process.roles=broker") as other:
-            broker.during("CreateTopics of them all", create)
-            broker.during("the other broker dies: all change their leader or ISR", lose_other)
-        broker.during("DeleteTopics of them all", delete)
+            broker.during("CreateTopics for a topic with that many partitions", create)
+            broker.during("leader and ISR changes after the other broker dies", kill_other_broker)
+        broker.during("DeleteTopics for that topic", delete)
         return 0.0
 
 
 def many_segments(directory: str, count: int) -> float:
-    """One partition with as many segments, of which a broker that has just started knows little."""
+    """Measure requests on a partition with `count` segments, directly after a broker restart."""
     first_ms = NOW_MS - 10**9
     with running(directory) as broker:
         _create(broker.peer, ["t"], 1, ("segment.ms", "1"))
@@ -279,8 +293,10 @@ def many_segments(directory: str, count: int) -> float:
         batches = (batch_of(b"x", timestamp=first_ms + 10 * number) for number in range(count))
         _pipelined(broker.peer, (topic.produce_request({0: each}) for each in batches), 12)
     with running(directory) as broker:
-        broker.request("ListOffsets by time, after a start", _search("t", NOW_MS), 7)
-        broker.request("ListOffsets of the largest time", _search("t", -3), 7)
+        broker.request(
+            "ListOffsets by timestamp, after a restart", _list_offsets_request("t", NOW_MS), 7
+        )
+        broker.request("ListOffsets for the maximum timestamp", _list_offsets_request("t", -3), 7)
         fetch = fetch_request(topic.fetch_topic({0: 0}, 12), isolation_level=1)
         broker.request("Fetch with read_committed", fetch, 12)
         short = [incremental_alter_configs.AlterableConfig(name="retention.ms", value="1")]
@@ -291,35 +307,43 @@ def many_segments(directory: str, count: int) -> float:
             incremental_alter_configs.IncrementalAlterConfigsRequest(resources=[resource]), 1
         )
 
-        def until_all_have_gone() -> None:
-            while broker.peer.call(_search("t", -2), 7).topics[0].partitions[0].offset < count:
+        def wait_until_segments_deleted() -> None:
+            while (
+                broker.peer.call(_list_offsets_request("t", -2), 7).topics[0].partitions[0].offset
+                < count
+            ):
                 time.sleep(0.2)
 
-        broker.during("retention deletes them all", until_all_have_gone)
+        broker.during("deleting all segments by retention", wait_until_segments_deleted)
         return broker.worst_ms
 
 
 def main() -> int:
-    """Run the parts whose size is not 0."""
+    """Run each part whose size is not 0, and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--groups", type=int, default=100_000)
-    parser.add_argument("--partitions", type=int, default=10_000)
-    parser.add_argument("--segments", type=int, default=10_000)
-    parser.add_argument("--changed-partitions", type=int, default=9_999)
+    parser.add_argument("--groups", type=int, default=100_000, help="number of groups; 0 skips")
+    parser.add_argument("--partitions", type=int, default=10_000, help="number of topics; 0 skips")
+    parser.add_argument("--segments", type=int, default=10_000, help="number of segments; 0 skips")
+    parser.add_argument(
+        "--changed-partitions",
+        type=int,
+        default=9_999,
+        help="number of partitions that change at once; 0 skips",
+    )
     parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
-    asked = parser.parse_args()
-    if asked.serve:
-        directory, *settings = asked.serve
+    options = parser.parse_args()
+    if options.serve:
+        directory, *settings = options.serve
         return serve(directory, dict(each.split("=", 1) for each in settings))
     worst_ms = 0.0
     parts = {
         "groups": many_groups,
         "partitions": many_partitions,
         "segments": many_segments,
-        "changed_partitions": changes_of_all,
+        "changed_partitions": bulk_partition_changes,
     }
     for name, part in parts.items():
-        if count := getattr(asked, name):
+        if count := getattr(options, name):
             print(f"{count:,} {name.replace('_', ' ')}", flush=True)
             with TemporaryDirectory() as directory:
                 worst_ms = max(worst_ms, part(directory, count))

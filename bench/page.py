@@ -1,4 +1,4 @@
-"""The comparison as a page of the HTML report."""
+"""Builds the page of the HTML report that compares the brokers."""
 
 import time
 from collections.abc import Sequence
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bench import report
 from bench.comparison import Results
-from bench.scenario import Reported
+from bench.scenario import ReportedScenario
 from minikafka.experiments.answer import Bars
 from minikafka.experiments.lab.meters import describe_machine
 from minikafka.experiments.report.page import Block, Code, Heading, Notice, Page, load_notices
@@ -14,11 +14,11 @@ from minikafka.experiments.table import Row, Table
 
 
 class Section(NamedTuple):
-    """One table of the report, with what is said above it."""
+    """One table of the report, with its title and introduction."""
 
     title: str
     introduction: str
-    scenarios: Sequence[Reported]
+    scenarios: Sequence[ReportedScenario]
 
 
 def comparison_page(
@@ -29,53 +29,63 @@ def comparison_page(
     other_load_cores: float | None,
     notices: Sequence[str],
 ) -> Page:
-    """The tables that the terminal shows, each with pictures of the brokers' CPU time.
+    """Build a page with the same tables as the terminal output, and charts of broker CPU time.
 
-    `notices` has sentences about what could not be measured here, or not well.
+    `notices` are warnings about measurements that were skipped or are unreliable.
     """
     scenarios = [scenario for section in sections for scenario in section.scenarios]
     rounds = len(results[scenarios[0].name][names[0]])
     blocks: list[Block] = [
         *load_notices(other_load_cores),
         *map(Notice, notices),
-        f"Medians of {rounds} rounds. The ratio is the first broker's figure over the second's, "
-        "taken in each round. `bench/README.md` describes the scenarios.",
+        f"Each figure is the median of {rounds} round(s). The ratio is the first broker's result "
+        "divided by the second broker's, computed in each round. `bench/README.md` describes the "
+        "scenarios.",
     ]
     for section in sections:
-        rows = report.rows(section.scenarios, results, names)
         blocks += [Heading(section.title), section.introduction]
-        blocks.append(Table({key: key for key in rows[0]}, [dict(row) for row in rows]))
+        blocks.append(report.table(section.scenarios, results, names))
         blocks += _cpu_charts(section.scenarios, results)
     blocks += [
-        Heading("Repeat it"),
+        Heading("Reproducing the results"),
         Code(command, "sh"),
-        f"Run of {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. {describe_machine()}.",
+        f"Measured on {time.strftime('%Y-%m-%d %H:%M UTC', time.gmtime())}. "
+        f"Machine: {describe_machine()}.",
     ]
-    missed = f"Promises missed in this run: {report.missed(scenarios, results, names)}."
+    missed = f"Goals missed in this run: {report.missed(scenarios, results, names)}."
     if len(names) == 1:
-        summary = "Measured alone. With Java and Maven, `make bench` compares it with Apache Kafka."
-        return Page("comparison", f"How fast is {names[0]} here?", summary, blocks)
-    summary = f"Each gets the same work from the same clients, in turn. {missed}"
+        summary = (
+            "Only one broker was measured. If Java and Maven are installed, `make bench` "
+            "compares minikafka with Apache Kafka."
+        )
+        return Page("comparison", f"How fast is {names[0]} on this machine?", summary, blocks)
+    summary = (
+        f"The brokers ran the same workloads with the same clients, in alternating rounds. {missed}"
+    )
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 
 
-def _cpu_charts(scenarios: Sequence[Reported], results: Results) -> list[Bars]:
+def _cpu_charts(scenarios: Sequence[ReportedScenario], results: Results) -> list[Bars]:
     by_unit: dict[str, list[Row]] = {}
     for scenario in scenarios:
         for figure in scenario.figures:
             if figure.label.startswith("broker CPU"):
                 by_unit.setdefault(figure.unit, []).extend(
-                    {"scenario": scenario.name, "who": who, "cpu": report.median(of, figure.key)}
-                    for who, of in results[scenario.name].items()
-                    if of and figure.key in of[0]
+                    {
+                        "scenario": scenario.name,
+                        "broker": name,
+                        "cpu": report.median(rounds, figure.key),
+                    }
+                    for name, rounds in results[scenario.name].items()
+                    if rounds and figure.key in rounds[0]
                 )
     return [
         Bars(
-            "CPU of the broker: less is better",
-            Table({"scenario": "scenario", "who": "", "cpu": f"CPU ({unit})"}, rows),
+            "Broker CPU (lower is better)",
+            Table({"scenario": "scenario", "broker": "", "cpu": f"CPU ({unit})"}, rows),
             "scenario",
             "cpu",
-            "who",
+            "broker",
         )
         for unit, rows in by_unit.items()
     ]

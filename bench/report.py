@@ -1,4 +1,4 @@
-"""The table people read and the JSON programs read: medians of rounds, ratios, kept promises."""
+"""Reports benchmark results as a table and as JSON, with medians, ratios and goals."""
 
 import json
 import operator
@@ -13,8 +13,12 @@ from pathlib import Path
 
 from harness import apache
 
+from bench import RESULTS
 from bench.comparison import BASELINE, FLOOR, Results
-from bench.scenario import Figure, Figures, Reported
+from bench.scenario import Figure, Figures, ReportedScenario
+from minikafka.experiments.lab.meters import cpu_model
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import Table, text_table
 
 
 def median(rounds: list[dict[str, float]], key: str) -> float:
@@ -22,9 +26,10 @@ def median(rounds: list[dict[str, float]], key: str) -> float:
 
 
 def ratio(rounds: list[dict[str, float]], others: list[dict[str, float]], key: str) -> float | None:
-    """The median of the ratios of each round; None if the others have no such figure above 0.
+    """Return the median of the per-round ratios, or None if `others` has no positive value.
 
-    A machine's speed changes between rounds, so two medians may be of different speeds.
+    Dividing two medians would be less accurate, because the speed of a machine changes between
+    rounds.
     """
     pairs = zip(rounds, others, strict=False)
     ratios = [own[key] / other[key] for own, other in pairs if other.get(key, 0) > 0]
@@ -39,8 +44,8 @@ def _show(value: float | None) -> str:
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
-def _promise(figure: Figure, own: float, to_other: float | None) -> str:
-    """What was promised and whether this run kept it."""
+def _goal(figure: Figure, own: float, to_other: float | None) -> str:
+    """Format the figure's goal and whether this run met it."""
     if figure.at_most is not None:
         return f"≤ {_show(figure.at_most)} {'ok' if own <= figure.at_most else 'MISSED'}"
     for sign, holds, bound in (
@@ -49,8 +54,8 @@ def _promise(figure: Figure, own: float, to_other: float | None) -> str:
         ("≥", operator.ge, figure.ratio_at_least),
     ):
         if bound is not None:
-            verdict = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
-            return f"{sign} {bound} × {verdict}"
+            status = "?" if to_other is None else "ok" if holds(to_other, bound) else "MISSED"
+            return f"{sign} {bound} × {status}"
     return ""
 
 
@@ -73,19 +78,18 @@ def _cells(
     cells[FLOOR] = _show(median(floors, figure.key) if floors and figure.key in floors[0] else None)
     own = sorted(figures[figure.key] for figures in rounds[names[0]])
     cells["spread"] = f"{_show(own[0])}–{_show(own[-1])}"
-    # Promises are about Apache Kafka, not about another checkout.
-    cells["promise"] = (
-        "" if BASELINE in names[:2] else _promise(figure, medians[names[0]], ratios[0])
-    )
+    # Goals are relative to Apache Kafka, so they do not apply to a comparison with a baseline.
+    cells["goal"] = "" if BASELINE in names[:2] else _goal(figure, medians[names[0]], ratios[0])
     return cells
 
 
 def rows(
-    scenarios: Sequence[Reported], results: Results, names: Sequence[str]
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
 ) -> list[dict[str, str]]:
-    """One row per figure, as heading to cell; without a floor if no scenario has one.
+    """Return one row per figure, as a mapping from column heading to cell text.
 
-    "ratio" is of the first contestant to the second; a third has a column of ratios of its own.
+    The "ratio" column divides the first contestant by the second. A third contestant gets a
+    separate ratio column. The floor column is omitted if no scenario has a floor.
     """
     found = [
         {"scenario": "" if index else scenario.name} | _cells(figure, results[scenario.name], names)
@@ -98,20 +102,26 @@ def rows(
     return found
 
 
-def table(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> str:
-    """The rows of at least one scenario, as Markdown that is also readable in a terminal."""
-    found = rows(scenarios, results, names)
-    lines = [list(found[0]), *(list(row.values()) for row in found)]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    lines.insert(1, ["-" * width for width in widths])
-    return "\n".join(
-        "| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + " |"
-        for row in lines
-    )
+def table(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> Table:
+    """Return the results as a table. `scenarios` must not be empty."""
+    return text_table(rows(scenarios, results, names))
 
 
-def missed(scenarios: Sequence[Reported], results: Results, names: Sequence[str]) -> int:
-    return sum("MISSED" in row["promise"] for row in rows(scenarios, results, names))
+def print_and_save(
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
+) -> None:
+    """Print the table of results, and save all rounds in a JSON file named with `prefix`."""
+    print(table_markdown(table(scenarios, results, names)))
+    path = write_json(scenarios, results, names, prefix)
+    print(f"\n{closing_line(len(results[scenarios[0].name][names[0]]), path)}")
+
+
+def closing_line(rounds: int, path: Path) -> str:
+    return f"Each figure is the median of {rounds} round(s). All rounds are saved in {path}"
+
+
+def missed(scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]) -> int:
+    return sum("MISSED" in row["goal"] for row in rows(scenarios, results, names))
 
 
 def _package(name: str) -> str | None:
@@ -122,24 +132,12 @@ def _package(name: str) -> str | None:
 
 
 def write_json(
-    scenarios: Sequence[Reported],
-    results: Results,
-    names: Sequence[str],
-    directory: Path,
-    prefix: str = "",
+    scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str], prefix: str = ""
 ) -> Path:
-    """All rounds with their medians, and the machine they were run on."""
-    cpu_model = next(
-        (
-            line.partition(":")[2].strip()
-            for line in Path("/proc/cpuinfo").read_text().splitlines()
-            if line.startswith("model name")
-        ),
-        platform.machine(),
-    )
+    """Write all rounds, their medians and a description of the machine to a new JSON file."""
     document = {
         "at": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
-        "machine": {"cpu": cpu_model, "cores": cpu_count(), "system": platform.platform()},
+        "machine": {"cpu": cpu_model(), "cores": cpu_count(), "system": platform.platform()},
         "versions": {
             "python": sys.version.split()[0],
             "apache kafka": apache.VERSION,
@@ -172,7 +170,7 @@ def write_json(
             for scenario in scenarios
         },
     }
-    directory.mkdir(parents=True, exist_ok=True)
-    path = directory / f"{prefix}{time.strftime('%Y%m%d-%H%M%S')}.json"
+    RESULTS.mkdir(parents=True, exist_ok=True)
+    path = RESULTS / f"{prefix}{time.strftime('%Y%m%d-%H%M%S')}.json"
     path.write_text(json.dumps(document, indent=1) + "\n")
     return path

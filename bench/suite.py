@@ -1,4 +1,4 @@
-"""The command line of a suite for one broker: a table with ratios, and JSON with every round."""
+"""The command line of the single-broker benchmark suites, such as `bench.storage`."""
 
 import argparse
 import resource
@@ -6,22 +6,26 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import RESULTS, contestants
+from bench.__main__ import DIRECTORY_HELP, ONLY_HELP, ROUNDS_HELP, STRICT_HELP, contestants
 from bench.comparison import BrokerComparison
 from bench.scenario import Scenario
 
 
 def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -> int:
-    """Run the scenarios that the command line chooses; returns the exit status."""
+    """Run the scenarios selected on the command line, and return the exit status."""
     parser = argparse.ArgumentParser(prog=f"python -m {module}", description=description)
-    parser.add_argument("--rounds", type=int, default=1, help="alternations per scenario")
-    parser.add_argument("--only", action="append", choices=[each.name for each in scenarios])
-    parser.add_argument("--reference", choices=["kafka", "none"], default="kafka")
-    parser.add_argument("--directory", type=Path, help="where the brokers keep their data")
-    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    parser.add_argument("--rounds", type=int, default=1, help=ROUNDS_HELP)
+    parser.add_argument(
+        "--only", action="append", choices=[each.name for each in scenarios], help=ONLY_HELP
+    )
+    parser.add_argument(
+        "--reference", choices=["kafka", "none"], default="kafka", help="the broker to compare with"
+    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     options = parser.parse_args()
     chosen = [each for each in scenarios if not options.only or each.name in options.only]
-    # Apache Kafka keeps a file of each partition open.
+    # Apache Kafka keeps a file open for each partition.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     competing = contestants("minikafka", options.reference)
@@ -29,8 +33,8 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
         contest = BrokerComparison(competing, options.rounds, Path(scratch))
         contest.run([each for each in chosen if not each.fresh])
         for scenario in (each for each in chosen if each.fresh):
-            contest.run([scenario])  # Each on storage of its own.
+            # Run each fresh scenario separately, so that it gets empty storage.
+            contest.run([scenario])
     names = list(competing)
-    print(report.table(chosen, contest.results, names))
-    print(f"\nEvery round is in {report.write_json(chosen, contest.results, names, RESULTS)}")
+    report.print_and_save(chosen, contest.results, names)
     return 1 if options.strict and report.missed(chosen, contest.results, names) else 0

@@ -1,4 +1,4 @@
-"""Two nodes of the same code, to which clients log in alike; only one has an authorizer."""
+"""Compares two minikafka nodes that both authenticate clients. Only one node has an authorizer."""
 
 import secrets
 from collections.abc import Iterator, Sequence
@@ -8,10 +8,10 @@ from pathlib import Path
 from harness.broker import Software
 from harness.cluster import RunningCluster
 
-from bench.acls.rights import LOAD_TEAM, all_acls, services
+from bench.acls.bindings import LOAD_TEAM, all_acls, services
 from bench.cluster.comparison import ClusterComparison
 from bench.everyday.secured import SecuredCluster
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, ResourceType
 from minikafka.protocol.messages.create_acls import CreateAclsRequest
 from minikafka.protocol.messages.describe_acls import DescribeAclsRequest
@@ -20,17 +20,22 @@ from minikafka.testing.security.keys import jaas_entry
 
 WITH_ACLS = "with ACLs"
 CONTESTANTS = {WITH_ACLS: Software.MINIKAFKA, "no authorizer": Software.MINIKAFKA}
-# On the plain listener, which no load uses, everybody is ANONYMOUS.
+# The benchmark administers the node through the plaintext listener, where every client is
+# ANONYMOUS. The loads do not use that listener.
 _AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "User:ANONYMOUS"}
 
 
 class AclComparison(ClusterComparison):
-    """The login is PLAIN without TLS, which costs least and so hides least of the authorizer."""
+    """A comparison of a node that checks ACLs with a node that does not.
+
+    Clients authenticate with SASL/PLAIN without TLS. That is the cheapest mechanism, so it hides
+    the least of the authorizer's cost.
+    """
 
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        assert node_count == 1, "a secured cluster has one node"
+        assert node_count == 1, "the ACL comparison supports only single-node clusters"
         users, password = services(LOAD_TEAM), secrets.token_hex()
         entry = jaas_entry("PLAIN", {f"user_{user}": password for user in users})
         settings = settings | {
@@ -38,19 +43,19 @@ class AclComparison(ClusterComparison):
             "listener.name.client.plain.sasl.jaas.config": entry,
             **(_AUTHORIZER if name == WITH_ACLS else {}),
         }
-        software, login = self.contestants[name], {"users": users, "password": password}
-        return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", login)
+        software, credentials = self.contestants[name], {"users": users, "password": password}
+        return SecuredCluster(directory, settings, software, "SASL_PLAINTEXT", credentials)
 
     @contextmanager
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
     ) -> Iterator[RunningCluster]:
         with super()._running(name, directory, scenarios) as cluster:
             if name == WITH_ACLS:
                 acls = all_acls()
                 results = cluster.ask(CreateAclsRequest(creations=acls), 3).results
                 assert not any(each.error_code for each in results), results
-                cluster.until("all ACLs to act", lambda: _acl_count(cluster) == len(acls))
+                cluster.until("all ACLs to take effect", lambda: _acl_count(cluster) == len(acls))
             yield cluster
 
 

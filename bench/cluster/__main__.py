@@ -1,4 +1,4 @@
-"""Prints one table with ratios and writes JSON, as `python -m bench` does."""
+"""Compare three-node clusters, print a table with ratios, and save all rounds as JSON."""
 
 import argparse
 import resource
@@ -8,7 +8,14 @@ import tempfile
 from pathlib import Path
 
 from bench import report
-from bench.__main__ import BASELINE_HELP, RESULTS, contestants
+from bench.__main__ import (
+    BASELINE_HELP,
+    DIRECTORY_HELP,
+    ONLY_HELP,
+    ROUNDS_HELP,
+    STRICT_HELP,
+    contestants,
+)
 from bench.cluster.comparison import ClusterComparison
 from bench.cluster.failover import KillController, KillFollower, KillLeader
 from bench.cluster.partitions import ReplicatedPartitions
@@ -36,28 +43,35 @@ def main() -> int:
     scenarios = [*usual, ReplicatedPartitions(1_000), ReplicatedPartitions(10_000)]
     names = [each.name for each in scenarios]
     parser = argparse.ArgumentParser(prog="python -m bench.cluster", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="alternations per scenario")
+    parser.add_argument("--rounds", type=int, default=5, help=ROUNDS_HELP)
     parser.add_argument(
         "--only",
         action="append",
         choices=names,
-        help="by default all but the partitions",
+        help=f"{ONLY_HELP} (default: all except the partitions-* scenarios)",
     )
-    parser.add_argument("--subject", choices=["minikafka", "kafka"], default="minikafka")
-    parser.add_argument("--reference", choices=["kafka", "none"], help="by default kafka")
-    parser.add_argument("--directory", type=Path, help="where the nodes keep their data")
-    parser.add_argument("--strict", action="store_true", help="exit 1 when a promise is missed")
+    parser.add_argument(
+        "--subject",
+        choices=["minikafka", "kafka"],
+        default="minikafka",
+        help="the broker to measure",
+    )
+    parser.add_argument(
+        "--reference", choices=["kafka", "none"], help="the broker to compare with (default: kafka)"
+    )
+    parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
+    parser.add_argument("--strict", action="store_true", help=STRICT_HELP)
     parser.add_argument("--baseline", type=Path, help=BASELINE_HELP)
-    parser.add_argument("--list", action="store_true", help="name the scenarios and end")
+    parser.add_argument("--list", action="store_true", help="list the scenarios and exit")
     options = parser.parse_args()
     if options.list:
         print("\n".join(names))
         return 0
     chosen = [each for each in scenarios if each.name in options.only] if options.only else usual
-    # Apache Kafka keeps a file of each replica open.
+    # Apache Kafka keeps a file open for each replica.
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    # Ended from outside, it still takes its nodes and their data with it.
+    # Exit through SystemExit on a signal, so that the nodes are stopped and their data is removed.
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, lambda ended_by, _frame: sys.exit(128 + ended_by))
     competing = contestants(options.subject, options.reference, options.baseline)
@@ -66,9 +80,7 @@ def main() -> int:
         with machine_awake():
             contest.run(chosen)
     shown = list(competing)
-    print(report.table(chosen, contest.results, shown))
-    path = report.write_json(chosen, contest.results, shown, RESULTS, prefix="cluster-")
-    print(f"\nMedians of {options.rounds} rounds; every round is in {path}")
+    report.print_and_save(chosen, contest.results, shown, prefix="cluster-")
     return 1 if options.strict and report.missed(chosen, contest.results, shown) else 0
 
 

@@ -1,4 +1,4 @@
-"""The comparison in which each contestant is a cluster."""
+"""Runs benchmark scenarios in which each contestant is a cluster of one or three nodes."""
 
 import shutil
 from collections.abc import Iterator, Sequence
@@ -9,17 +9,17 @@ from harness.cluster import RunningCluster
 
 from bench.cluster.scenario import ClusterScenario
 from bench.comparison import Comparison, settings_for
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 
 SETTINGS = {
     "auto.create.topics.enable": "false",
-    # No periodic rebalancing between rounds, in either cluster.
+    # A periodic leader rebalance could move leaders between rounds.
     "auto.leader.rebalance.enable": "false",
     "log.segment.delete.delay.ms": "200",
-    # Apache Kafka would remove no deleted topic in its first 30 s.
+    # By default, Apache Kafka does not remove the files of deleted topics in its first 30 s.
     "log.initial.task.delay.ms": "1000",
 }
-# The harness's settings are for three nodes.
+# The harness's default settings assume three nodes.
 ONE_NODE = {
     "default.replication.factor": "1",
     "min.insync.replicas": "1",
@@ -30,23 +30,28 @@ ONE_NODE = {
 
 
 class ClusterComparison(Comparison[RunningCluster]):
-    """Each contestant is a cluster of as many nodes as the scenario asks for."""
+    """A comparison in which each contestant is a cluster of the size that the scenario needs."""
 
     def run(self, scenarios: Sequence[ClusterScenario]) -> None:
-        """Add their rounds to `results`. Clusters of one size end before the next ones start."""
+        """Run the scenarios and add their rounds to `results`.
+
+        The clusters of one size are stopped before clusters of the next size start.
+        """
         for scenario in scenarios:
             if scenario.fresh:
                 self._on_fresh_brokers([scenario])
-        lasting = [scenario for scenario in scenarios if not scenario.fresh]
-        for count in sorted({scenario.node_count for scenario in lasting}):
-            self._on_lasting_brokers([each for each in lasting if each.node_count == count])
+        reusing = [scenario for scenario in scenarios if not scenario.fresh]
+        for count in sorted({scenario.node_count for scenario in reusing}):
+            self._on_reused_brokers([each for each in reusing if each.node_count == count])
 
     @contextmanager
     def _running(
-        self, name: str, directory: Path, scenarios: Sequence[Work[RunningCluster]]
+        self, name: str, directory: Path, scenarios: Sequence[BaseScenario[RunningCluster]]
     ) -> Iterator[RunningCluster]:
         first = scenarios[0]
-        assert isinstance(first, ClusterScenario), "`run` takes no other work"
+        assert isinstance(first, ClusterScenario), (
+            "a cluster comparison runs only cluster scenarios"
+        )
         settings = settings_for(scenarios, SETTINGS | (ONE_NODE if first.node_count == 1 else {}))
         cluster = self._cluster(name, directory, first.node_count, settings)
         for node in cluster.nodes:
@@ -63,7 +68,7 @@ class ClusterComparison(Comparison[RunningCluster]):
     def _cluster(
         self, name: str, directory: Path, node_count: int, settings: dict[str, str]
     ) -> RunningCluster:
-        """The contestant's nodes, neither formatted nor started."""
+        """Create the contestant's cluster without formatting or starting its nodes."""
         return RunningCluster(directory, node_count, settings, self.contestants[name], first_id=1)
 
     def _pids(self, brokers: RunningCluster) -> list[int]:

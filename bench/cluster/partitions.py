@@ -1,4 +1,4 @@
-"""Many replicated partitions: until each takes a produce, what they hold, one broker's return."""
+"""Measures creation time, memory use and failover time with many replicated partitions."""
 
 import time
 from contextlib import ExitStack
@@ -7,18 +7,19 @@ from typing import ClassVar
 from harness.cluster import RunningCluster
 from harness.peer import Peer, Topic, batch_of
 
-from bench.cluster.scenario import ClusterScenario, cpu_s, resident_mb
+from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures
 from bench.storage import traffic
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 _PER_TOPIC = traffic.PARTITIONS_PER_TOPIC
 _PER_REQUEST = 100
-_PATIENCE_S = 600.0
+_TIMEOUT_S = 600.0
 _RETRY_S = 0.05
 
 
 class ReplicatedPartitions(ClusterScenario):
-    """Topics of a thousand partitions, RF 3, made one after the other."""
+    """Creates topics of 1,000 partitions with three replicas, then kills and restarts a node."""
 
     fresh: ClassVar[bool] = True
 
@@ -26,54 +27,56 @@ class ReplicatedPartitions(ClusterScenario):
         self.name = f"partitions-{count}"
         self._names = [f"t{number}" for number in range(count // _PER_TOPIC)]
         self.figures = (
-            Figure("created_s", "CreateTopics → all in sync", "s", 0.5),
-            Figure("produced_s", "then each took a produce, 100 in a request", "s"),
-            Figure("cpu_s", "CPU of the three for both", "s"),
-            Figure("rss_mb", "RSS of the three", "MB", 0.4),
-            Figure("led_s", "kill -9 of one → all are led by others", "s"),
-            Figure("back_s", "its start → all in sync", "s"),
-            Figure("rss_after_mb", "RSS of the three then", "MB"),
+            Figure("created_s", "time from CreateTopics until all replicas are in sync", "s", 0.5),
+            Figure("produced_s", "time to produce to every partition, 100 per request", "s"),
+            Figure("cpu_s", "CPU of all nodes for creating and producing", "s"),
+            Figure("rss_mb", "RSS of all nodes", "MB", 0.4),
+            Figure("led_s", "time from kill -9 of a node until its leaders have moved", "s"),
+            Figure("back_s", "time from its restart until all replicas are in sync", "s"),
+            Figure("rss_after_mb", "RSS of all nodes after the restart", "MB"),
         )
 
     def run(self, cluster: RunningCluster) -> Figures:
         cluster.start()
-        before, started = cpu_s(cluster.nodes), time.monotonic()
+        before, started = cpu_s(pids_of(cluster.nodes)), time.monotonic()
         for name in self._names:
             self._create(cluster, name)
-        self._until(cluster, in_sync=3)
+        self._wait_for_isr_size(cluster, in_sync=3)
         figures = {"created_s": time.monotonic() - started}
         started = time.monotonic()
         self._produce_to_each(cluster)
         figures |= {
             "produced_s": time.monotonic() - started,
-            "cpu_s": cpu_s(cluster.nodes) - before,
-            "rss_mb": resident_mb(cluster.nodes),
+            "cpu_s": cpu_s(pids_of(cluster.nodes)) - before,
+            "rss_mb": resident_mb(pids_of(cluster.nodes)),
         }
         victim = cluster.others(cluster.controller())[0]
         started = time.monotonic()
         victim.kill()
-        self._until(cluster, in_sync=2)
+        self._wait_for_isr_size(cluster, in_sync=2)
         figures["led_s"] = time.monotonic() - started
         started = time.monotonic()
         victim.spawn()
-        self._until(cluster, in_sync=3)
+        self._wait_for_isr_size(cluster, in_sync=3)
         figures["back_s"] = time.monotonic() - started
-        figures["rss_after_mb"] = resident_mb(cluster.nodes)
+        figures["rss_after_mb"] = resident_mb(pids_of(cluster.nodes))
         return figures
 
     def _create(self, cluster: RunningCluster, name: str) -> None:
         with cluster.nodes[0].peer(traffic.TIMEOUT_S) as peer:
             traffic.create(peer, name, _PER_TOPIC, replicas=3)
 
-    def _until(self, cluster: RunningCluster, in_sync: int) -> None:
-        """Until every partition has a leader and so many replicas in sync."""
-        deadline = time.monotonic() + _PATIENCE_S
+    def _wait_for_isr_size(self, cluster: RunningCluster, in_sync: int) -> None:
+        """Wait until every partition has a leader and exactly `in_sync` in-sync replicas."""
+        deadline = time.monotonic() + _TIMEOUT_S
         for name in self._names:
-            while not self._is(cluster, name, in_sync):
-                assert time.monotonic() < deadline, f"{name}: not {in_sync} in sync"
+            while not self._has_isr_size(cluster, name, in_sync):
+                assert time.monotonic() < deadline, (
+                    f"the partitions of {name} did not all reach {in_sync} in-sync replicas"
+                )
                 time.sleep(_RETRY_S)
 
-    def _is(self, cluster: RunningCluster, name: str, in_sync: int) -> bool:
+    def _has_isr_size(self, cluster: RunningCluster, name: str, in_sync: int) -> bool:
         try:
             (topic,) = cluster.metadata(name).topics
         except OSError:
@@ -101,10 +104,10 @@ class ReplicatedPartitions(ClusterScenario):
 
 
 def produce_to_all(topic: Topic, indexes: list[int], batch: bytes) -> None:
-    """One request with a batch for each of the partitions, acks=all, until all have taken it."""
+    """Produce a batch to each partition in one request with acks=all, retrying those that fail."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while indexes:
-        assert time.monotonic() < deadline, f"{topic.name}: {indexes} take nothing"
+        assert time.monotonic() < deadline, f"partitions {indexes} of {topic.name} reject writes"
         request = topic.produce_request(dict.fromkeys(indexes, batch), timeout_ms=30_000)
-        (answer,) = topic.peer.call(request, 12).responses
-        indexes = [each.index for each in answer.partition_responses if each.error_code]
+        (response,) = topic.peer.call(request, 12).responses
+        indexes = [each.index for each in response.partition_responses if each.error_code]

@@ -1,41 +1,44 @@
-"""A scenario on a cluster of three nodes, and what its rounds measure."""
+"""The base class of cluster scenarios, and helpers that create and delete their topics."""
 
-import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from itertools import count
 
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.wire import AnswerError
 
-from bench import accounting
 from bench.floor import Floor
-from bench.scenario import Work
+from bench.scenario import BaseScenario
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 _numbers = count(1)
 
 
-class ClusterScenario(Work[RunningCluster]):
-    """Work for a cluster. If it is `fresh`, its nodes are formatted and not started."""
+class ClusterScenario(BaseScenario[RunningCluster]):
+    """A scenario that runs on a cluster.
+
+    If `fresh` is true, the scenario receives nodes that are formatted but not started.
+    """
 
     node_count: int = 3
 
 
 class Roles:
-    """The active controller does not lead the partition that is measured."""
+    """A new topic with one partition, and the role of each node in it.
+
+    The active controller is a replica of the partition, but not its leader.
+    """
 
     def __init__(self, cluster: RunningCluster) -> None:
         self.controller = cluster.controller()
         self.leader, self.follower = cluster.others(self.controller)
-        # A new one for each round: no log grows from round to round.
+        # Each round gets a new topic, so that the log does not grow from round to round.
         self.topic = f"round-{next(_numbers)}"
         ids = [self.leader.node_id, self.follower.node_id, self.controller.node_id]
         cluster.create_topic(self.topic, assignment=[ids])
-        # The leader may learn of its leadership later than other brokers.
-        cluster.until("its leader to lead", self._leads)
+        # The leader may learn of its leadership later than the other brokers do.
+        cluster.until("the new topic's leader to be ready", self._leads)
 
     def _leads(self) -> bool:
         with self.leader.peer() as peer:
@@ -47,13 +50,16 @@ class Roles:
 
 
 def delete_topics(cluster: RunningCluster, *topics: str) -> None:
-    """Delete them; their files are gone on return."""
+    """Delete the topics and wait until their files have been removed."""
     states = [DeleteTopicState(name=topic) for topic in topics]
     request = DeleteTopicsRequest(topics=states, timeout_ms=10_000)
 
     def deleted() -> bool:
-        answers = cluster.ask(request, 6).responses
-        return all(each.error_code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) for each in answers)
+        responses = cluster.ask(request, 6).responses
+        return all(
+            each.error_code in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            for each in responses
+        )
 
     def removed() -> bool:
         prefixes = tuple(f"{topic}-" for topic in topics)
@@ -61,36 +67,8 @@ def delete_topics(cluster: RunningCluster, *topics: str) -> None:
         return not any(name.startswith(prefixes) for name in names)
 
     cluster.until("topics to be deleted", deleted)
-    cluster.until("their files to go", removed)
+    cluster.until("the files of the deleted topics to be removed", removed)
 
 
-def cpu_s(nodes: Sequence[Node | Floor]) -> float:
-    return sum(accounting.cpu(node.pid).total_s for node in nodes)
-
-
-def resident_mb(nodes: list[Node]) -> float:
-    return sum(accounting.resident_bytes(node.pid) for node in nodes) / 1e6
-
-
-class Watch:
-    """What passed between the start and the end of a measurement."""
-
-    def __init__(self) -> None:
-        self.elapsed_s = 0.0
-        self.brokers_s = 0.0
-        self.client_s = 0.0
-        self.others_s = 0.0
-
-
-@contextmanager
-def measured(nodes: Sequence[Node | Floor]) -> Iterator[Watch]:
-    """Measure what the body costs all nodes together, this client, and whatever else runs."""
-    watch = Watch()
-    brokers, machine = cpu_s(nodes), accounting.machine_busy_s()
-    client, started = time.process_time(), time.perf_counter()
-    yield watch
-    watch.elapsed_s = time.perf_counter() - started
-    watch.client_s = time.process_time() - client
-    watch.brokers_s = cpu_s(nodes) - brokers
-    busy_s = accounting.machine_busy_s() - machine
-    watch.others_s = max(0.0, busy_s - watch.client_s - watch.brokers_s)
+def pids_of(nodes: Sequence[Node | Floor]) -> list[int]:
+    return [node.pid for node in nodes]

@@ -1,4 +1,4 @@
-"""Three nodes on fresh disks: how long until they take a replicated produce, and what they hold."""
+"""Measures the startup time of a three-node cluster, and its memory and CPU use when idle."""
 
 import time
 from typing import ClassVar
@@ -7,48 +7,50 @@ from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 from harness.peer import Topic, batch_of
 
-from bench.cluster.scenario import ClusterScenario, cpu_s, resident_mb
+from bench.cluster.scenario import ClusterScenario, pids_of
 from bench.scenario import Figure, Figures
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 _TOPIC = "first"
 _REPLICAS = 3
 _IDLE_S = 5.0
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 _RETRY_S = 0.005
 
 
 class StartUp(ClusterScenario):
-    """The nodes are formatted beforehand. A client creates a topic as soon as it may."""
+    """Starts three formatted nodes while a client keeps trying to create a topic and produce."""
 
     name = "start"
     fresh: ClassVar[bool] = True
     figures = (
-        Figure("first_s", "exec of three → first acked RF 3 produce", "s", 0.15),
-        Figure("cpu_s", "CPU of the three until then", "s"),
-        Figure("rss_mb", "RSS of the three, idle", "MB", 0.2),
-        Figure("idle_cpu", "CPU of the three, idle", "ms/s"),
+        Figure("first_s", "time from start to the first replicated write", "s", 0.15),
+        Figure("cpu_s", "CPU of all nodes until that write", "s"),
+        Figure("rss_mb", "RSS of all nodes when idle", "MB", 0.2),
+        Figure("idle_cpu", "CPU of all nodes when idle", "ms/s"),
     )
 
     def run(self, cluster: RunningCluster) -> Figures:
         started = time.monotonic()
         for node in cluster.nodes:
             node.spawn()
-        deadline = started + _PATIENCE_S
+        deadline = started + _TIMEOUT_S
         while not self._produced(cluster):
-            assert time.monotonic() < deadline, "nothing is acknowledged"
+            assert time.monotonic() < deadline, "the new cluster did not acknowledge a write"
             time.sleep(_RETRY_S)
-        first_s, spent_s = time.monotonic() - started, cpu_s(cluster.nodes)
+        first_s, spent_s = time.monotonic() - started, cpu_s(pids_of(cluster.nodes))
         cluster.wait_unfenced()
         cluster.wait_in_sync(_TOPIC)
         time.sleep(1)
-        before = cpu_s(cluster.nodes)
+        before = cpu_s(pids_of(cluster.nodes))
         time.sleep(_IDLE_S)
         return {
             "first_s": first_s,
             "cpu_s": spent_s,
-            "rss_mb": resident_mb(cluster.nodes),
-            "idle_cpu": (cpu_s(cluster.nodes) - before) / _IDLE_S * 1000,
+            "rss_mb": resident_mb(pids_of(cluster.nodes)),
+            "idle_cpu": (cpu_s(pids_of(cluster.nodes)) - before) / _IDLE_S * 1000,
         }
 
     def _produced(self, cluster: RunningCluster) -> bool:
@@ -70,4 +72,4 @@ class StartUp(ClusterScenario):
 
 def _acknowledged(leader: Node) -> bool:
     with leader.peer() as peer:
-        return bool(Topic(peer, _TOPIC).produce(batch_of(b"x")).error_code == 0)
+        return bool(Topic(peer, _TOPIC).produce(batch_of(b"x")).error_code == ErrorCode.NONE)

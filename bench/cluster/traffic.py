@@ -1,4 +1,4 @@
-"""What replication costs: acks=all to three replicas, min ISR 2, from the raw client."""
+"""Measures the cost of replication with acks=all, three replicas and a minimum ISR of 2."""
 
 import statistics
 import struct
@@ -14,8 +14,10 @@ from harness.cluster_node import Node
 from harness.peer import Peer, Topic, batch_of, fetch_request, records_of
 
 from bench import client, floor, frames
-from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, measured, resident_mb
+from bench.cluster.scenario import ClusterScenario, Roles, delete_topics, pids_of
 from bench.scenario import Figure, Figures
+from minikafka.experiments.lab.meters import Stopwatch, resident_mb
+from minikafka.protocol.errors import ErrorCode
 
 _RECORD_BYTES = 1024
 _IN_FLIGHT = 8
@@ -27,10 +29,10 @@ def _now_ms() -> int:
 
 
 class ProduceReplicated(ClusterScenario):
-    """One connection, eight requests in flight, acks=all, one partition, RF 3, min ISR 2.
+    """Produces to one partition with three replicas and acks=all, with eight requests in flight.
 
-    Each round's topic is deleted: memory that the disk's cache takes anew is dear (see
-    `machine_memory`).
+    The topic is deleted after each round, because growing the page cache is expensive on a virtual
+    machine (see `machine_memory`).
     """
 
     warm_up_rounds: ClassVar[int] = 3
@@ -41,11 +43,11 @@ class ProduceReplicated(ClusterScenario):
         self._total_bytes = total_bytes
         self._records = frames.records_filling(batch_bytes, _RECORD_BYTES)
         self.figures = (
-            Figure("cpu_s_per_gb", "CPU of the three brokers", "s/GB"),
+            Figure("cpu_s_per_gb", "CPU of all brokers", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "CPU of the client", "s/GB"),
-            Figure("others", "cores busy with other things", ""),
-            Figure("rss_mb", "RSS of the three afterwards", "MB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
+            Figure("others", "cores used by other processes", ""),
+            Figure("rss_mb", "RSS of all brokers afterwards", "MB"),
         )
 
     def run(self, cluster: RunningCluster) -> Figures:
@@ -53,7 +55,7 @@ class ProduceReplicated(ClusterScenario):
         produce = frames.produce(roles.topic, _RECORD_BYTES, self._records, _now_ms(), acks=-1)
         figures = self._measure([roles.leader, roles.follower, roles.controller], produce)
         delete_topics(cluster, roles.topic)
-        return figures | {"rss_mb": resident_mb(cluster.nodes)}
+        return figures | {"rss_mb": resident_mb(pids_of(cluster.nodes))}
 
     def run_floor(self, directory: Path) -> Figures:
         produce = frames.produce(self.name, _RECORD_BYTES, self._records, 0)
@@ -64,25 +66,26 @@ class ProduceReplicated(ClusterScenario):
         count = -(-self._total_bytes // produce.value_bytes)
         with client.connect(nodes[0].host, nodes[0].port) as connection:
             client.produce_pipelined(connection, produce, 20, _IN_FLIGHT)
-            with measured(nodes) as watch:
-                client.produce_pipelined(connection, produce, count, _IN_FLIGHT)
+            watch = Stopwatch(pids_of(nodes))
+            client.produce_pipelined(connection, produce, count, _IN_FLIGHT)
+            usage = watch.read()
         gigabytes = count * produce.value_bytes / 1e9
         return {
-            "cpu_s_per_gb": watch.brokers_s / gigabytes,
-            "mb_per_s": gigabytes * 1000 / watch.elapsed_s,
-            "client_cpu_s_per_gb": watch.client_s / gigabytes,
-            "others": watch.others_s / watch.elapsed_s,
+            "cpu_s_per_gb": usage.broker_cpu_s / gigabytes,
+            "mb_per_s": gigabytes * 1000 / usage.elapsed_s,
+            "client_cpu_s_per_gb": usage.client_cpu_s / gigabytes,
+            "others": usage.other_cores,
         }
 
 
 class OneAtATime(ClusterScenario):
-    """Records of 100 B, each sent when the one before was acknowledged by all replicas."""
+    """Sends records of 100 B, each after all replicas have acknowledged the previous record."""
 
     name = "latency"
     warm_up_rounds: ClassVar[int] = 3
     figures = (
-        Figure("p50_ms", "acknowledged, p50", "ms", 1.0),
-        Figure("p99_ms", "acknowledged, p99", "ms"),
+        Figure("p50_ms", "produce latency, p50", "ms", 1.0),
+        Figure("p99_ms", "produce latency, p99", "ms"),
     )
     _count = 2000
 
@@ -104,24 +107,27 @@ class OneAtATime(ClusterScenario):
 
 
 class EndToEnd(ClusterScenario):
-    """1,000 records a second, each in a produce of its own, and a consumer that waits for them."""
+    """Sends 1,000 records a second, one per request, and times their arrival at a consumer."""
 
     name = "end-to-end"
     warm_up_rounds: ClassVar[int] = 2
     figures = (
-        Figure("p50_ms", "produce → consumer, p50", "ms", at_most=5),
-        Figure("p99_ms", "produce → consumer, p99", "ms"),
+        Figure("p50_ms", "end-to-end latency, p50", "ms", at_most=5),
+        Figure("p99_ms", "end-to-end latency, p99", "ms"),
     )
     _count = 4000
     _every_s = 0.001
 
     def run(self, cluster: RunningCluster) -> Figures:
         roles = Roles(cluster)
-        took: list[float] = []
+        latencies_ms: list[float] = []
         with roles.leader.peer(30) as fetching, roles.leader.peer(30) as producing:
-            consumer = threading.Thread(target=self._consume, args=(fetching, roles.topic, took))
+            consumer = threading.Thread(
+                target=self._consume, args=(fetching, roles.topic, latencies_ms)
+            )
             interval_s = sys.getswitchinterval()
-            # Three threads that mostly wait: none of them should wait for another's turn.
+            # The three threads mostly wait. A short switch interval keeps the wait for the GIL out
+            # of the measured latency.
             sys.setswitchinterval(0.0002)
             try:
                 consumer.start()
@@ -129,8 +135,11 @@ class EndToEnd(ClusterScenario):
                 consumer.join()
             finally:
                 sys.setswitchinterval(interval_s)
-        took.sort()
-        return {"p50_ms": statistics.median(took), "p99_ms": took[int(len(took) * 0.99)]}
+        latencies_ms.sort()
+        return {
+            "p50_ms": statistics.median(latencies_ms),
+            "p99_ms": latencies_ms[int(len(latencies_ms) * 0.99)],
+        }
 
     def _produce(self, topic: Topic) -> None:
         sent = threading.Semaphore(0)
@@ -138,11 +147,11 @@ class EndToEnd(ClusterScenario):
         def acknowledged() -> None:
             for _ in range(self._count):
                 sent.acquire()
-                (answer,) = topic.peer.receive().responses
-                assert answer.partition_responses[0].error_code == 0
+                (response,) = topic.peer.receive().responses
+                assert response.partition_responses[0].error_code == ErrorCode.NONE
 
-        answers = threading.Thread(target=acknowledged)
-        answers.start()
+        responses = threading.Thread(target=acknowledged)
+        responses.start()
         started = time.perf_counter()
         for number in range(self._count):
             if (early := started + number * self._every_s - time.perf_counter()) > 0:
@@ -150,17 +159,17 @@ class EndToEnd(ClusterScenario):
             value = _STAMP.pack(time.perf_counter_ns()) + b"x" * 92
             topic.peer.send(topic.produce_request({0: batch_of(value)}), 12)
             sent.release()
-        answers.join()
+        responses.join()
 
-    def _consume(self, peer: Peer, name: str, took: list[float]) -> None:
+    def _consume(self, peer: Peer, name: str, latencies_ms: list[float]) -> None:
         topic, offset = Topic(peer, name), 0
         while offset < self._count:
             request = fetch_request(topic.fetch_topic({0: offset}), max_wait_ms=500)
             (answered,) = peer.call(request, 12).responses
             (partition,) = answered.partitions
-            assert partition.error_code == 0
+            assert partition.error_code == ErrorCode.NONE
             now = time.perf_counter_ns()
             for record in records_of(partition.records or b""):
                 assert record.value is not None
-                took.append((now - _STAMP.unpack_from(record.value)[0]) / 1e6)
+                latencies_ms.append((now - _STAMP.unpack_from(record.value)[0]) / 1e6)
                 offset = record.offset + 1

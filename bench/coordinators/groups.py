@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848: what heartbeats cost, and how soon a group settles."""
+"""Measures the cost of heartbeats and the duration of rebalances in KIP-848 consumer groups."""
 
 import time
 from typing import Any
@@ -6,18 +6,22 @@ from typing import Any
 from harness.broker import RunningBroker
 from harness.peer import Peer, framed
 
-from bench.coordinators.traffic import GROUP, find_coordinator, until_served
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 PARTITIONS = 12
 _LEAVING = -1
-_ERROR_AT = 13  # behind size, correlation id, tags and throttle time
+_ERROR_AT = 13  # after the size, correlation id, tagged fields and throttle time
 
 
 class Member:
-    """A member of the group that is named as its topic. It acknowledges assignments at once."""
+    """A group member that acknowledges each new assignment immediately.
+
+    The member subscribes to the topic that has the same name as its group.
+    """
 
     def __init__(self, peer: Peer, group: str, number: int) -> None:
         self.peer = peer
@@ -36,11 +40,11 @@ class Member:
         )
 
     def heartbeat(self, **fields: Any) -> None:
-        answer = until_served(self.peer.call, self.request(**fields), 1)
-        self.epoch = answer.member_epoch
-        self.due_at = time.monotonic() + answer.heartbeat_interval_ms / 1000
-        if answer.assignment is not None:
-            owned = answer.assignment.topic_partitions
+        response = retry_until_ready(self.peer.call, self.request(**fields), 1)
+        self.epoch = response.member_epoch
+        self.due_at = time.monotonic() + response.heartbeat_interval_ms / 1000
+        if response.assignment is not None:
+            owned = response.assignment.topic_partitions
             self.partitions = [index for topic in owned for index in topic.partitions]
             self.heartbeat(topic_partitions=owned)
 
@@ -61,15 +65,15 @@ def _prepare(broker: RunningBroker, topic: str) -> None:
 
 
 class Heartbeats(Scenario):
-    """A settled group of 1,000 members; each has a connection and one heartbeat in flight."""
+    """Sends heartbeats from a stable group of 1,000 members, each on a separate connection."""
 
     name = "heartbeats"
     figures = (
-        Figure("cpu_us", "broker CPU, a group of 1,000 members", "µs/heartbeat", 1.0),
+        Figure("cpu_us", "broker CPU, group of 1,000 members", "µs/heartbeat", 1.0),
         Figure("per_s", "throughput", "heartbeats/s", more_is_better=True),
     )
     MEMBERS = 1_000
-    TURNS = 20
+    HEARTBEATS_PER_MEMBER = 20
 
     def __init__(self) -> None:
         self._groups: dict[RunningBroker, list[Member]] = {}
@@ -77,7 +81,7 @@ class Heartbeats(Scenario):
     def prepare(self, broker: RunningBroker) -> None:
         _prepare(broker, self.name)
         members = [Member(connect(broker), self.name, number) for number in range(self.MEMBERS)]
-        time.sleep(1.1)  # group.consumer.assignment.interval.ms
+        time.sleep(1.1)  # Wait until group.consumer.assignment.interval.ms has passed.
         for member in members * 3:
             member.heartbeat()
         assert _is_balanced(members)
@@ -85,16 +89,17 @@ class Heartbeats(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         sent = [(each.peer.socket, framed(each.request(), 1)) for each in self._groups[broker]]
-        with measured(broker) as watch:
-            for _ in range(self.TURNS):
-                for connection, frame in sent:
-                    connection.send(frame)
-                for connection, _ in sent:
-                    answer = connection.recv(256)
-                    assert int.from_bytes(answer[:4]) == len(answer) - 4, answer
-                    assert answer[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", answer
-        count = self.TURNS * self.MEMBERS
-        return {"cpu_us": watch.broker.total_s / count * 1e6, "per_s": count / watch.elapsed_s}
+        watch = Stopwatch([broker.pid])
+        for _ in range(self.HEARTBEATS_PER_MEMBER):
+            for connection, frame in sent:
+                connection.send(frame)
+            for connection, _ in sent:
+                response = connection.recv(256)
+                assert int.from_bytes(response[:4]) == len(response) - 4, response
+                assert response[_ERROR_AT : _ERROR_AT + 2] == b"\0\0", response
+        usage = watch.read()
+        count = self.HEARTBEATS_PER_MEMBER * self.MEMBERS
+        return {"cpu_us": usage.broker_cpu_s / count * 1e6, "per_s": count / usage.elapsed_s}
 
     def finish(self, broker: RunningBroker) -> None:
         for member in self._groups.pop(broker):
@@ -103,14 +108,17 @@ class Heartbeats(Scenario):
 
 
 class Rebalances(Scenario):
-    """Three members and twelve partitions; they send heartbeats as often as the broker says."""
+    """Times the rebalance of 12 partitions when a third member joins, leaves or times out.
+
+    The members send heartbeats at the interval that the broker returns.
+    """
 
     name = "rebalances"
     fresh = True
     figures = (
-        Figure("join_s", "a third member joins, until all partitions are shared", "s", 1.05),
-        Figure("leave_s", "it leaves", "s", 1.05),
-        Figure("death_s", "it falls silent", "s", 1.05),
+        Figure("join_s", "rebalance time after a third member joins", "s", 1.05),
+        Figure("leave_s", "rebalance time after a member leaves", "s", 1.05),
+        Figure("death_s", "rebalance time after a member stops heartbeating", "s", 1.05),
     )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -127,10 +135,10 @@ class Rebalances(Scenario):
 
 
 def _settle(members: list[Member]) -> float:
-    """Seconds until these members share all partitions evenly."""
+    """Send heartbeats until the members share all partitions evenly. Return the seconds elapsed."""
     started = time.monotonic()
     while not _is_balanced(members):
-        assert time.monotonic() - started < 120, "the group does not settle"
+        assert time.monotonic() - started < 120, "the group did not rebalance within 120 s"
         member = min(members, key=lambda each: each.due_at)
         time.sleep(max(0, member.due_at - time.monotonic()))
         member.heartbeat()

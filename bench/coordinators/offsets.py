@@ -1,14 +1,14 @@
-"""How long committed offsets cannot be read after a kill -9."""
+"""Measures how long committed offsets are unavailable when a broker restarts after `kill -9`."""
 
 import time
 
 from harness.broker import RunningBroker
 from harness.peer import Peer
 
-from bench import accounting
-from bench.coordinators.traffic import GROUP, find_coordinator, until_served
+from bench.coordinators.traffic import GROUP, find_coordinator, retry_until_ready
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import TIMEOUT_S, connect
+from minikafka.experiments.lab.meters import cpu_s
 from minikafka.protocol.messages import offset_commit, offset_fetch
 
 GROUPS = 10_000
@@ -19,14 +19,17 @@ _CONNECTIONS = 200
 
 
 class OffsetsLoad(Scenario):
-    """500,000 commits of four partitions each by 10,000 groups, kill -9, a start."""
+    """Sends 500,000 offset commits from 10,000 groups, then kills and restarts the broker.
+
+    Each commit covers four partitions.
+    """
 
     name = "offsets-load"
     fresh = True
     figures = (
-        Figure("readable_s", "exec → the offsets of all groups can be read", "s", 0.5),
-        Figure("cpu_s", "CPU of the broker until then", "s"),
-        Figure("longest_ms", "longest answer to others meanwhile", "ms"),
+        Figure("readable_s", "time from start until committed offsets are readable", "s", 0.5),
+        Figure("cpu_s", "broker CPU during that time", "s"),
+        Figure("longest_ms", "longest response time while offsets are loading", "ms"),
     )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -45,7 +48,7 @@ class OffsetsLoad(Scenario):
             longest_s = _until_readable(peer, COMMITS_PER_GROUP)
         return {
             "readable_s": time.perf_counter() - started,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
+            "cpu_s": cpu_s([broker.pid]),
             "longest_ms": longest_s * 1000,
         }
 
@@ -72,17 +75,20 @@ def _commit_all(broker: RunningBroker) -> None:
 
 
 def _until_readable(peer: Peer, offset: int) -> float:
-    """Wait for groups of all partitions of `__consumer_offsets`; the longest answer, in seconds."""
+    """Wait until the coordinator serves committed offsets. Return the longest latency in seconds.
+
+    The function queries 300 groups in order to cover all partitions of `__consumer_offsets`.
+    """
     topics = [offset_fetch.OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])]
     waits_s = []
 
     def fetch(group_id: str) -> object:
         started = time.perf_counter()
-        answer = peer.call(offset_fetch.OffsetFetchRequest(group_id=group_id, topics=topics), 7)
+        response = peer.call(offset_fetch.OffsetFetchRequest(group_id=group_id, topics=topics), 7)
         waits_s.append(time.perf_counter() - started)
-        return answer
+        return response
 
     for number in range(300):
-        answer = until_served(fetch, f"group-{number}")
-        assert answer.topics[0].partitions[0].committed_offset == offset, answer
+        response = retry_until_ready(fetch, f"group-{number}")
+        assert response.topics[0].partitions[0].committed_offset == offset, response
     return max(waits_s)

@@ -1,4 +1,4 @@
-"""A share group of four workers empties a topic: Apache Kafka's own load, with its defaults."""
+"""Measures a share group of four workers, driven by Apache Kafka's share consumer perf test."""
 
 import subprocess
 from itertools import count
@@ -7,8 +7,9 @@ from harness import apache
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect, create, produce_when_ready
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -18,21 +19,24 @@ from minikafka.server.metadata.image import GROUP_RESOURCE
 
 WORKERS = PARTITIONS = 4
 BATCH_RECORDS = 150
-"""Of 100 B: what fits a producer's default batch."""
+"""The number of 100 B records that fit into a producer's default batch size."""
 RECORDS = PARTITIONS * BATCH_RECORDS * 2500
 _TOOL = "org.apache.kafka.tools.ShareConsumerPerformance"
 _TIMEOUT_S = 600
 
 
 class Queue(Scenario):
-    """Each round is a new group, from its first heartbeat to its last acknowledgement."""
+    """Consumes a whole topic with a new share group in each round.
+
+    The measurement runs from the group's first heartbeat to its last acknowledgement.
+    """
 
     name = "queue"
     figures = (
-        Figure("cpu_s", "broker CPU, a queue of four workers", "s per million records", 0.5),
+        Figure("cpu_s", "broker CPU, share group of four workers", "s per million records", 0.5),
         Figure("per_s", "throughput", "records/s", more_is_better=True),
     )
-    # Workers would get their partitions only after five seconds.
+    # With the default heartbeat interval, workers would wait five seconds for their partitions.
     settings = (
         ("group.share.min.heartbeat.interval.ms", "500"),
         ("group.share.heartbeat.interval.ms", "500"),
@@ -57,21 +61,24 @@ class Queue(Scenario):
             resource_type=GROUP_RESOURCE, resource_name=group, configs=[earliest]
         )
         with connect(broker) as peer:
-            (answer,) = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1).responses
-            assert not answer.error_code, answer
+            (response,) = peer.call(
+                IncrementalAlterConfigsRequest(resources=[resource]), 1
+            ).responses
+            assert not response.error_code, response
         arguments = [
             *("--bootstrap-server", broker.bootstrap, "--topic", self.name, "--group", group),
             *("--threads", str(WORKERS), "--num-records", str(RECORDS)),
             *("--timeout", str(_TIMEOUT_S * 1000)),
         ]
         command = apache.command(_TOOL, arguments, ["-Xmx512m"])
-        with measured(broker) as watch:
-            done = subprocess.run(
-                command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S
-            )
+        watch = Stopwatch([broker.pid])
+        done = subprocess.run(
+            command, capture_output=True, text=True, check=True, timeout=_TIMEOUT_S
+        )
+        usage = watch.read()
         *_, per_s, consumed, _ = done.stdout.strip().splitlines()[-1].split(", ")
         assert int(consumed) >= RECORDS, done.stdout
-        return {"cpu_s": watch.broker.total_s / int(consumed) * 1e6, "per_s": float(per_s)}
+        return {"cpu_s": usage.broker_cpu_s / int(consumed) * 1e6, "per_s": float(per_s)}
 
     def finish(self, broker: RunningBroker) -> None:
         with connect(broker) as peer:

@@ -1,4 +1,4 @@
-"""One producer's transactions, one after the other, in the protocol of Kafka 4 (KIP-890)."""
+"""Measures consecutive transactions of one producer, using the protocol of Kafka 4 (KIP-890)."""
 
 import statistics
 import struct
@@ -8,9 +8,10 @@ from crc32c import crc32c
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench.coordinators.traffic import TRANSACTION, find_coordinator, until_served
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.coordinators.traffic import TRANSACTION, find_coordinator, retry_until_ready
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage.traffic import connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.end_txn import EndTxnRequest
 from minikafka.protocol.messages.init_producer_id import InitProducerIdRequest
 
@@ -19,7 +20,7 @@ _CRC_AT, _ATTRIBUTES_AT, _PRODUCER_AT = 17, 21, 43
 
 
 class Transactions(Scenario):
-    """Each transaction has one batch of 100 B records for one partition, and is committed."""
+    """Commits transactions that each write one batch of 100 B records to one partition."""
 
     def __init__(self, records: int) -> None:
         self.name = f"transactions-{records}"
@@ -27,8 +28,8 @@ class Transactions(Scenario):
         self.figures = (
             Figure("cpu_us", f"broker CPU, transactions of {records} × 100 B", "µs each", 1.0),
             Figure("per_s", "throughput", "transactions/s", more_is_better=True),
-            Figure("p50_ms", "commit, p50", "ms", 1.0),
-            Figure("p99_ms", "p99", "ms"),
+            Figure("p50_ms", "commit latency, p50", "ms", 1.0),
+            Figure("p99_ms", "commit latency, p99", "ms"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -43,21 +44,22 @@ class Transactions(Scenario):
         with connect(broker) as peer:
             topic = Topic(peer, self.name)
             init = InitProducerIdRequest(transactional_id=self.name, transaction_timeout_ms=60_000)
-            producer = until_served(peer.call, init, 5)
-            with measured(broker) as watch:
-                until = time.perf_counter() + ROUND_S
-                while time.perf_counter() < until:
-                    end = EndTxnRequest(transactional_id=self.name, committed=True)
-                    end.producer_id = producer.producer_id
-                    end.producer_epoch = producer.producer_epoch
-                    _set_producer(batch, end.producer_id, end.producer_epoch)
-                    until_served(topic.produce, batch, transactional_id=self.name)
-                    started = time.perf_counter()
-                    producer = until_served(peer.call, end, 5)
-                    commits_ms.append((time.perf_counter() - started) * 1000)
+            producer = retry_until_ready(peer.call, init, 5)
+            watch = Stopwatch([broker.pid])
+            until = time.perf_counter() + ROUND_S
+            while time.perf_counter() < until:
+                end = EndTxnRequest(transactional_id=self.name, committed=True)
+                end.producer_id = producer.producer_id
+                end.producer_epoch = producer.producer_epoch
+                _set_producer(batch, end.producer_id, end.producer_epoch)
+                retry_until_ready(topic.produce, batch, transactional_id=self.name)
+                started = time.perf_counter()
+                producer = retry_until_ready(peer.call, end, 5)
+                commits_ms.append((time.perf_counter() - started) * 1000)
+            usage = watch.read()
         return {
-            "cpu_us": watch.broker.total_s / len(commits_ms) * 1e6,
-            "per_s": len(commits_ms) / watch.elapsed_s,
+            "cpu_us": usage.broker_cpu_s / len(commits_ms) * 1e6,
+            "per_s": len(commits_ms) / usage.elapsed_s,
             "p50_ms": statistics.median(commits_ms),
             "p99_ms": sorted(commits_ms)[len(commits_ms) * 99 // 100],
         }
@@ -68,6 +70,10 @@ class Transactions(Scenario):
 
 
 def _set_producer(batch: bytearray, producer_id: int, epoch: int) -> None:
-    """Every transaction has an epoch of its own; building the batch anew would bound the rate."""
+    """Patch the producer id and epoch into the batch, and update its CRC.
+
+    The epoch changes with every transaction, and rebuilding the batch each time would limit the
+    rate.
+    """
     struct.pack_into(">qh", batch, _PRODUCER_AT, producer_id, epoch)
     struct.pack_into(">I", batch, _CRC_AT, crc32c(memoryview(batch)[_ATTRIBUTES_AT:]))

@@ -1,6 +1,7 @@
-"""`librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`: one producer with librdkafka's defaults.
+"""A producer with librdkafka's defaults. Usage: `librdkafka_producer.py BOOTSTRAP TOPIC RECORDS`.
 
-It sends keyed random bytes as fast as it goes, and prints what `rounds.run_program` expects.
+The program sends keyed random values as fast as it can, and prints the lines that
+`rounds.run_program` expects.
 """
 
 import json
@@ -11,7 +12,7 @@ from random import Random
 
 from confluent_kafka import KafkaError, Message, Producer
 
-# As in franz/producers.go.
+# These values match franz/producers.go.
 _KEY_COUNT = 50_000
 _VALUE_COUNT = 4096
 _MEDIAN_VALUE_BYTES = 300
@@ -19,7 +20,7 @@ _MAX_VALUE_BYTES = 4000
 _SIZE_DEVIATION = 0.6
 
 _FIRST_RECORDS = 100
-_PATIENCE_S = 60
+_TIMEOUT_S = 60
 
 
 def _value(random: Random) -> bytes:
@@ -27,15 +28,15 @@ def _value(random: Random) -> bytes:
     return random.randbytes(min(_MAX_VALUE_BYTES, round(size)))
 
 
-def _refused(error: KafkaError | None, _message: Message) -> None:
+def _exit_on_error(error: KafkaError | None, _message: Message) -> None:
     if error is not None:
-        sys.exit(f"a record was refused: {error}")
+        sys.exit(f"a record could not be delivered: {error}")
 
 
 def _send(
     producer: Producer, topic: str, keys: list[bytes], values: list[bytes], count: int
 ) -> None:
-    """Returns when all are acknowledged."""
+    """Send `count` records and wait until all are acknowledged."""
     for key, value in islice(zip(cycle(keys), cycle(values)), count):
         while True:
             try:
@@ -43,17 +44,17 @@ def _send(
                 break
             except BufferError:
                 producer.poll(0.001)
-    if producer.flush(_PATIENCE_S):
-        sys.exit(f"waited {_PATIENCE_S} s for the last acknowledgements")
+    if producer.flush(_TIMEOUT_S):
+        sys.exit(f"timed out after {_TIMEOUT_S} s waiting for the last acknowledgements")
 
 
 def main(bootstrap: str, topic: str, count: int) -> None:
-    """Send a few records to connect, and then `count` that are measured."""
+    """Send a few records to establish the connections, then send `count` measured records."""
     random = Random(0)
     keys = [b"account-%d" % random.randrange(_KEY_COUNT) for _ in range(_KEY_COUNT)]
     values = [_value(random) for _ in range(_VALUE_COUNT)]
-    # A call into Python for each acknowledgement would slow the producer.
-    reports = {"on_delivery": _refused, "delivery.report.only.error": True}
+    # Report only errors, because a Python callback per acknowledgement would slow the producer.
+    reports = {"on_delivery": _exit_on_error, "delivery.report.only.error": True}
     producer = Producer({"bootstrap.servers": bootstrap, **reports})
     _send(producer, topic, keys, values, _FIRST_RECORDS)
     print("begin", flush=True)

@@ -1,4 +1,4 @@
-"""An everyday load as a scenario: its topics, its figures, and the count of its records."""
+"""Runs an everyday load as a scenario: creates its topics, measures it, and counts its records."""
 
 from collections.abc import Iterable, Sequence
 from itertools import count
@@ -13,15 +13,17 @@ from bench.everyday.clients import Client
 from bench.everyday.rounds import LoadFailed, Outcome, end_offsets, record_count
 from bench.scenario import Figure, Figures
 
-# With more of its CPU in the compiler, a JVM also runs much code that is not optimized yet.
+# A JVM that spends more than this share of its CPU compiling also runs much unoptimized code.
 _COLD_COMPILING_SHARE = 0.1
 
 
 class Load(ClusterScenario):
-    """Real clients on one node or three; every partition has a replica on each node.
+    """A workload from real clients on one or three nodes, with a replica of each partition per
+    node.
 
-    Where a group reads along, all rounds use the same topics, as services do. A load without
-    readers writes hundreds of megabytes, so each of its rounds has a topic that is then deleted.
+    A load with consumers uses the same topics in all rounds, as a long-running service does. A load
+    without consumers writes hundreds of megabytes, so each round creates a topic and deletes it
+    afterwards.
     """
 
     warm_up_rounds: ClassVar[int] = 1
@@ -39,7 +41,11 @@ class Load(ClusterScenario):
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """The ratios are goals, ours over the reference's; those of CPU are per record."""
+        """Define a load and its goals.
+
+        Each ratio argument is an upper bound on minikafka's result divided by the reference's
+        result. CPU time is compared per record.
+        """
         self.name = name
         self.client = client
         self.node_count = node_count
@@ -48,27 +54,27 @@ class Load(ClusterScenario):
         self._topic_count = topic_count
         self._partition_count = partition_count
         self._numbers = count()
-        self._lasting_topics: dict[RunningCluster, list[str]] = {}
+        self._reused_topics: dict[RunningCluster, list[str]] = {}
         cpu = Figure(
             "cpu_us", "broker CPU", "µs/record", cpu_ratio_at_most, ratio_below=cpu_ratio_below
         )
-        if client.reads_along:
+        if client.has_consumers:
             self.figures = (
                 cpu,
-                Figure("p50_ms", "producer → consumer, p50", "ms", latency_ratio_at_most),
-                Figure("p99_ms", "producer → consumer, p99", "ms", latency_ratio_at_most),
+                Figure("p50_ms", "end-to-end latency, p50", "ms", latency_ratio_at_most),
+                Figure("p99_ms", "end-to-end latency, p99", "ms", latency_ratio_at_most),
             )
         else:
             rate = Figure("records_per_s", "throughput", "records/s", more_is_better=True)
             self.figures = (cpu, rate)
 
     def prepare(self, cluster: RunningCluster) -> None:
-        if self.client.reads_along:
-            self._lasting_topics[cluster] = self._create_topics(cluster)
+        if self.client.has_consumers:
+            self._reused_topics[cluster] = self._create_topics(cluster)
 
     def run(self, cluster: RunningCluster) -> Figures:
-        """Raises LoadFailed if a client fails, or a record is lost or repeated."""
-        topics = self._lasting_topics.get(cluster) or self._create_topics(cluster)
+        """Run one round. Raises `LoadFailed` if a client fails or record counts differ."""
+        topics = self._reused_topics.get(cluster) or self._create_topics(cluster)
         before = end_offsets(cluster, topics)
         try:
             outcome = self.client.run(cluster, before)
@@ -77,12 +83,12 @@ class Load(ClusterScenario):
             node = cluster.nodes[0]
             where = f"{self.name} on {node.software.value} ({node.directory.parent.name})"
             raise LoadFailed(f"{where}: {error}") from None
-        if cluster not in self._lasting_topics:
+        if cluster not in self._reused_topics:
             delete_topics(cluster, *topics)
         return figures_of(outcome)
 
     def finish(self, cluster: RunningCluster) -> None:
-        if topics := self._lasting_topics.pop(cluster, None):
+        if topics := self._reused_topics.pop(cluster, None):
             delete_topics(cluster, *topics)
 
     def _create_topics(self, cluster: RunningCluster) -> list[str]:
@@ -93,31 +99,34 @@ class Load(ClusterScenario):
 
 
 def figures_of(outcome: Outcome) -> Figures:
-    """What a JVM still spends on compiling is not counted: one that runs for days spends none."""
-    spent = outcome.spent
+    """Compute the figures of a round.
+
+    CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
+    """
+    usage = outcome.usage
     return {
-        "cpu_us": (spent.total_s - spent.compiling_s) / outcome.measured * 1e6,
-        "compiling_share": spent.compiling_s / spent.total_s,
-        "records_per_s": outcome.measured / spent.elapsed_s,
+        "cpu_us": (usage.broker_cpu_s - usage.compiling_s) / outcome.measured * 1e6,
+        "compiling_share": usage.compiling_s / usage.broker_cpu_s,
+        "records_per_s": outcome.measured / usage.elapsed_s,
         "p50_ms": outcome.p50_ms,
         "p99_ms": outcome.p99_ms,
     }
 
 
 def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
-    """The loads whose clients are there or can be installed, and sentences about the others."""
+    """Return the loads whose clients can be installed, and messages that explain the others."""
     one_of_each = {type(load.client): load.client for load in loads}
-    lacks = {kind: client.install() for kind, client in one_of_each.items()}
-    sentences = [
-        f"Left out: {_names(load for load in loads if type(load.client) is kind)}, because {lack}."
-        for kind, lack in lacks.items()
-        if lack is not None
+    problems = {kind: client.install() for kind, client in one_of_each.items()}
+    messages = [
+        f"Skipping {_names(load for load in loads if type(load.client) is kind)} because {problem}."
+        for kind, problem in problems.items()
+        if problem is not None
     ]
-    return [load for load in loads if lacks[type(load.client)] is None], sentences
+    return [load for load in loads if problems[type(load.client)] is None], messages
 
 
 def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
-    """A sentence if a JVM was not warm in the rounds that count; else none."""
+    """Return a warning if a JVM was not warm during the measured rounds, or else an empty list."""
     cold = [
         f"{load.name} ({share:.0%})"
         for load in loads
@@ -127,8 +136,9 @@ def cold_notices(loads: Sequence[Load], results: Results) -> list[str]:
     if not cold:
         return []
     return [
-        f"Apache Kafka still spent much of its CPU on compiling in {', '.join(cold)}. That is not "
-        "charged to it, but it would do better when warm: raise --warm-up, or quieten the machine."
+        f"Apache Kafka still spent much of its CPU on JIT compilation in {', '.join(cold)}. That "
+        "time is excluded from its results, but a warm JVM would be faster. Increase --warm-up, "
+        "or reduce the other load on the machine."
     ]
 
 

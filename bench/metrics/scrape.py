@@ -1,8 +1,7 @@
-"""How long a scrape of 10,000 partitions and 100,000 groups holds other clients up."""
+"""Measures how long a metrics scrape of 10,000 partitions and 100,000 groups delays clients."""
 
 import sys
 import tempfile
-import time
 from functools import partial
 from pathlib import Path
 
@@ -10,10 +9,10 @@ from harness.broker import RunningBroker, Software, free_port
 from harness.metrics import get
 from harness.waiting import wait_until
 
-from bench import accounting
 from bench.coordinators.traffic import GROUP, find_coordinator
 from bench.storage.bystander import bystander
 from bench.storage.traffic import TIMEOUT_S, connect
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages import offset_commit
 
 TOPICS = 100
@@ -25,7 +24,7 @@ _PIPELINED = 500
 
 
 def main() -> int:
-    """Prints a line for each scrape; 1 if the goal is missed."""
+    """Print the result of each scrape. Return 1 if the latency goal is missed, or else 0."""
     port = free_port()
     settings = {"minikafka.metrics.port": str(port), "offsets.topic.num.partitions": "50"}
     with (
@@ -34,7 +33,7 @@ def main() -> int:
     ):
         _fill(broker)
         longest_ms = [_scrape(broker, f"{broker.host}:{port}") for _ in range(_SCRAPES)]
-    print(f"longest wait {max(longest_ms):.1f} ms; the goal is {GOAL_MS} ms")
+    print(f"The longest response time was {max(longest_ms):.1f} ms. The goal is {GOAL_MS} ms.")
     return int(max(longest_ms) > GOAL_MS)
 
 
@@ -47,8 +46,8 @@ def _fill(broker: RunningBroker) -> None:
         def are_committed(first: int) -> bool:
             for number in range(first, first + _PIPELINED):
                 peer.send(_commit(number), 8)
-            answers = [peer.receive() for _ in range(_PIPELINED)]
-            return not any(each.topics[0].partitions[0].error_code for each in answers)
+            responses = [peer.receive() for _ in range(_PIPELINED)]
+            return not any(each.topics[0].partitions[0].error_code for each in responses)
 
         for first in range(0, GROUPS, _PIPELINED):
             wait_until(partial(are_committed, first))
@@ -65,13 +64,14 @@ def _commit(number: int) -> offset_commit.OffsetCommitRequest:
 
 def _scrape(broker: RunningBroker, address: str) -> float:
     with connect(broker) as other, bystander(other.api_versions) as waits_ms:
-        cpu_s, started = accounting.cpu(broker.pid).total_s, time.perf_counter()
+        watch = Stopwatch([broker.pid])
         _, text = get(address, "/metrics", TIMEOUT_S)
-        took_s, cpu_s = time.perf_counter() - started, accounting.cpu(broker.pid).total_s - cpu_s
+        usage = watch.read()
     assert text.count("\nkafka_consumergroup_lag{") == GROUPS
     print(
-        f"{len(text) / 1e6:.0f} MB in {took_s:.2f} s, {cpu_s:.2f} s of CPU; "
-        f"the longest of {len(waits_ms)} waits {max(waits_ms):.1f} ms"
+        f"Scraped {len(text) / 1e6:.0f} MB in {usage.elapsed_s:.2f} s, using "
+        f"{usage.broker_cpu_s:.2f} s of broker CPU. The slowest of {len(waits_ms)} concurrent "
+        f"requests took {max(waits_ms):.1f} ms."
     )
     return max(waits_ms)
 

@@ -1,8 +1,8 @@
-"""The scenarios in the order in which they run and are reported."""
+"""The single-broker scenarios, in the order in which they run and are reported."""
 
 from bench.scenario import Scenario
 from bench.scenarios.compaction import Compaction
-from bench.scenarios.connections import Announced, Idle, NonDraining
+from bench.scenarios.connections import AnnouncedRequests, IdleConnections, NonDraining
 from bench.scenarios.fetch import FetchLog
 from bench.scenarios.produce import AckLatency, ProduceBatches, SmallRequests
 from bench.scenarios.start import Start
@@ -12,12 +12,12 @@ MIB = 1 << 20
 
 
 def all_scenarios() -> list[Scenario]:
-    """A new object of each. Those that are not extra take about three minutes of `make bench`."""
+    """Create all scenarios. The default scenarios take about three minutes in `make bench`."""
     usual = [
         Start(),
-        Idle(connections=1000),
+        IdleConnections(connections=1000),
         NonDraining(consumers=4, unread_bytes=48 * MIB),
-        Announced(peers=4, announced_bytes=100 * MIB),
+        AnnouncedRequests(peers=4, announced_bytes=100 * MIB),
         ProduceBatches("produce-16k", record_bytes=KIB, records=16, round_bytes=200_000_000),
         AckLatency(requests=4_000),
         FetchLog("fetch-1m", fetch_bytes=MIB, round_bytes=1_200_000_000),

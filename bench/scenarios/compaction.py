@@ -1,4 +1,4 @@
-"""Compaction: how fast a log is compacted, and what that does to somebody else's produce."""
+"""Measures the speed of log compaction and its effect on the latency of other producers."""
 
 import os
 import random
@@ -15,8 +15,10 @@ from harness.contents import Written, produce
 from harness.peer import Peer
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.scenarios.produce import wait_until_removed
+from minikafka.experiments.lab.meters import Stopwatch
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -25,23 +27,28 @@ from minikafka.protocol.messages.incremental_alter_configs import (
 
 TOPIC_RESOURCE = 2
 SET = 0
-PATIENCE_S = 120
+TIMEOUT_S = 120
 LATENCY_PROBES = 1_000
 FLOOR_READ_BYTES = 1 << 16
 
 
 class Compaction(Scenario):
-    """A log of keyed records, each key many times, becomes a compacted topic's.
+    """Enables compaction on a topic whose log contains many records for each key.
 
-    Twice: with nothing else to do (MB/s of log, until the cleaner's checkpoint says so), and while
-    one 100 B record at a time is produced elsewhere, whose waits are compared with those before.
+    Each round compacts two logs. The first is compacted on an idle broker, and is timed until the
+    cleaner's checkpoint shows that it is clean. The second is compacted while a client produces
+    single 100 B records to another topic. That client's latency is compared with its latency before
+    the compaction.
     """
 
-    # The cleaner begins when it is given something to do, not up to 15 s later.
+    # With the default backoff, the cleaner could start up to 15 s late.
     settings = (("log.cleaner.backoff.ms", "50"),)
 
     def __init__(self, *, record_bytes: int, records: int, keys: int, varied: bool = False) -> None:
-        """`varied`: values of half to one and a half `record_bytes`, and keys of 12 to 36 bytes."""
+        """Define the log to compact.
+
+        With `varied`, values have 0.5 to 1.5 times `record_bytes`, and keys have 12 to 36 bytes.
+        """
         self.name = "compaction-varied" if varied else "compaction"
         self.varied = varied
         self.record_bytes = record_bytes
@@ -52,16 +59,21 @@ class Compaction(Scenario):
         self.figures = (
             Figure(
                 "mb_per_s",
-                f"log of {record_bytes} B values, {records // keys} per key",
+                f"compaction rate, {record_bytes} B values, {records // keys} per key",
                 "MB/s",
                 more_is_better=True,
                 ratio_at_least=1.5 if varied else None,
             ),
             Figure("cpu_s_per_gb", "broker CPU", "s/GB"),
-            Figure("before_p99_ms", "one acked produce at a time before, p99", "ms"),
-            Figure("p50_ms", "during compaction, p50", "ms"),
-            Figure("p99_ms", "during compaction, p99", "ms", 1.0),
-            Figure("beside_mb_per_s", "compaction meanwhile", "MB/s", more_is_better=True),
+            Figure("before_p99_ms", "produce latency before compaction, p99", "ms"),
+            Figure("p50_ms", "produce latency during compaction, p50", "ms"),
+            Figure("p99_ms", "produce latency during compaction, p99", "ms", 1.0),
+            Figure(
+                "beside_mb_per_s",
+                "compaction rate with a concurrent producer",
+                "MB/s",
+                more_is_better=True,
+            ),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -73,8 +85,9 @@ class Compaction(Scenario):
         probe = frames.produce(f"beside-{self.name}", 100, 1, int(time.time() * 1000))
         alone, beside = f"{self.name}-alone-{self.round}", f"{self.name}-beside-{self.round}"
         size = self._fill(broker, alone)
-        with measured(broker) as watch:
-            self._compact(broker, alone, lambda: time.sleep(0.002))
+        watch = Stopwatch([broker.pid])
+        self._compact(broker, alone, lambda: time.sleep(0.002))
+        usage = watch.read()
         self._remove(broker, alone)
         size_beside = self._fill(broker, beside)
         waits: list[float] = []
@@ -88,18 +101,20 @@ class Compaction(Scenario):
         self._remove(broker, beside)
         percentiles = statistics.quantiles(waits, n=100)
         return {
-            "mb_per_s": size / 1e6 / watch.elapsed_s,
-            "cpu_s_per_gb": watch.broker.total_s / size * 1e9,
+            "mb_per_s": size / 1e6 / usage.elapsed_s,
+            "cpu_s_per_gb": usage.broker_cpu_s / size * 1e9,
             "before_p99_ms": statistics.quantiles(before, n=100)[98],
             "p50_ms": percentiles[49],
             "p99_ms": percentiles[98],
             "beside_mb_per_s": size_beside / 1e6 / elapsed_s,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "other_cores_busy": usage.other_cores,
         }
 
     def run_floor(self, directory: Path) -> Figures:
-        """Read and checksum the log once, write and flush the share that stays; and the waits for
-        a bare loop that has nothing else to do.
+        """Time the minimal I/O of a compaction, and the produce latency of an idle floor server.
+
+        The minimal I/O is to read and checksum the log once, and to write and flush the part that
+        remains.
         """
         positions = range(0, self.records * self.record_bytes, FLOOR_READ_BYTES)
         with (
@@ -107,14 +122,14 @@ class Compaction(Scenario):
             tempfile.TemporaryFile(dir=directory, buffering=0) as cleaned,
         ):
             size = sum(log.write(bytes(FLOOR_READ_BYTES)) for _ in positions)
-            began, cpu_s = time.perf_counter(), time.process_time()
+            watch = Stopwatch()
             for position in positions:
                 piece = os.pread(log.fileno(), FLOOR_READ_BYTES, position)
                 crc32c(piece)
                 if position < self.keys * self.record_bytes:
                     cleaned.write(piece)
             os.fsync(cleaned.fileno())
-            elapsed_s, cpu_s = time.perf_counter() - began, time.process_time() - cpu_s
+            usage = watch.read()
         probe = frames.produce(self.name, 100, 1, 0)
         with (
             floor.for_produce(probe, directory) as server,
@@ -123,9 +138,9 @@ class Compaction(Scenario):
             waits = client.produce_one_at_a_time(connection, probe, LATENCY_PROBES)
         percentiles = statistics.quantiles(waits, n=100)
         return {
-            **dict.fromkeys(("mb_per_s", "beside_mb_per_s"), size / 1e6 / elapsed_s),
+            **dict.fromkeys(("mb_per_s", "beside_mb_per_s"), size / 1e6 / usage.elapsed_s),
             **dict.fromkeys(("before_p99_ms", "p99_ms"), percentiles[98]),
-            "cpu_s_per_gb": cpu_s / size * 1e9,
+            "cpu_s_per_gb": usage.client_cpu_s / size * 1e9,
             "p50_ms": percentiles[49],
         }
 
@@ -139,7 +154,7 @@ class Compaction(Scenario):
         return [Written(draw.choice(keys), draw.choice(values)) for _ in range(self.records)]
 
     def _fill(self, broker: RunningBroker, topic: str) -> int:
-        """A topic that is not compacted yet; the bytes of its log that could be."""
+        """Create and fill an uncompacted topic. Return the size of its closed segments in bytes."""
         with broker.connect() as admin:
             admin.create_topic(topic, configs={"segment.bytes": str(16 << 20)})
         produce(broker.bootstrap, topic, self._written)
@@ -147,7 +162,11 @@ class Compaction(Scenario):
         return sum(path.stat().st_size for path in logs[:-1])
 
     def _compact(self, broker: RunningBroker, topic: str, meanwhile: Callable[[], None]) -> float:
-        """Let the cleaner have the topic, until it is clean up to its active segment."""
+        """Enable compaction on the topic, and return the seconds until its closed segments are
+        clean.
+
+        `meanwhile` is called repeatedly during the wait.
+        """
         logs = sorted((broker.log_dir / f"{topic}-0").glob("*.log"))
         done = f"{topic} 0 {int(logs[-1].stem)}"
         checkpoint = broker.log_dir / "cleaner-offset-checkpoint"
@@ -158,11 +177,11 @@ class Compaction(Scenario):
             resource = AlterConfigsResource(
                 resource_type=TOPIC_RESOURCE, resource_name=topic, configs=configs
             )
-            answer = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
-        assert answer.responses[0].error_code == 0
+            response = peer.call(IncrementalAlterConfigsRequest(resources=[resource]), 1)
+        assert response.responses[0].error_code == ErrorCode.NONE
         began = time.perf_counter()
         while not checkpoint.exists() or done not in checkpoint.read_text():
-            assert time.perf_counter() < began + PATIENCE_S, f"{topic} is not clean"
+            assert time.perf_counter() < began + TIMEOUT_S, f"{topic} was not compacted in time"
             meanwhile()
         return time.perf_counter() - began
 

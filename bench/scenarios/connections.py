@@ -1,4 +1,4 @@
-"""Memory of connections that are idle, never send what they announce, or read no responses."""
+"""Measures the broker memory used by idle connections and by clients that misbehave."""
 
 import socket
 import struct
@@ -8,14 +8,14 @@ from harness.broker import RunningBroker
 from harness.wire import API_VERSIONS, PRODUCE, request
 
 from bench import client, frames
-from bench.accounting import resident_bytes
 from bench.scenario import Figure, Figures, Scenario
+from minikafka.experiments.lab.meters import resident_mb
 
 SETTLE_S = 0.7
 
 
-class Idle(Scenario):
-    """Connections that send ApiVersions and are idle afterwards."""
+class IdleConnections(Scenario):
+    """Opens connections that send one ApiVersions request and then stay idle."""
 
     name = "idle-connections"
     fresh = True
@@ -28,17 +28,18 @@ class Idle(Scenario):
 
     def run(self, broker: RunningBroker) -> Figures:
         hello = request(API_VERSIONS, 0, b"")
-        _greet(broker, hello)  # What the first request loads is not a connection's cost.
-        before = resident_bytes(broker.pid)
-        peers = [_greet(broker, hello) for _ in range(self.connections)]
+        # The first request loads code, which must not count as memory per connection.
+        _connect_and_request(broker, hello)
+        before_mb = resident_mb([broker.pid])
+        peers = [_connect_and_request(broker, hello) for _ in range(self.connections)]
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(peers)
-        return {"rss_kb_each": grown / self.connections / 1000}
+        return {"rss_kb_each": grown_kb / self.connections}
 
 
-class Announced(Scenario):
-    """Clients that announce a huge Produce request and send only its header."""
+class AnnouncedRequests(Scenario):
+    """Opens connections that announce a huge Produce request but send only its header."""
 
     name = "announced"
     fresh = True
@@ -46,25 +47,25 @@ class Announced(Scenario):
     def __init__(self, *, peers: int, announced_bytes: int) -> None:
         self.peers = peers
         self.announced_bytes = announced_bytes
-        what = f"RSS per peer that announces {announced_bytes >> 20} MiB"
+        what = f"RSS per client that announces {announced_bytes >> 20} MiB"
         self.figures = (Figure("rss_kb_each", what, "kB", at_most=1000),)
 
     def run(self, broker: RunningBroker) -> Figures:
         header = request(PRODUCE, 10, b"", flexible=True)[4:]
-        before = resident_bytes(broker.pid)
+        before_mb = resident_mb([broker.pid])
         peers = []
         for _ in range(self.peers):
             peer = client.connect(broker.host, broker.port)
             peer.sendall(struct.pack(">i", self.announced_bytes) + header)
             peers.append(peer)
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(peers)
-        return {"rss_kb_each": grown / self.peers / 1000}
+        return {"rss_kb_each": grown_kb / self.peers}
 
 
 class NonDraining(Scenario):
-    """Consumers that fetch much data and do not read the response."""
+    """Opens consumers that fetch a large amount of data and never read the response."""
 
     name = "non-draining"
     fresh = True
@@ -85,23 +86,23 @@ class NonDraining(Scenario):
             topic_id = admin.describe_topic(self.name).topic_id
         fetch = frames.fetch(topic_id, self.unread_bytes)
         time.sleep(SETTLE_S)
-        before = resident_bytes(broker.pid)
+        before_mb = resident_mb([broker.pid])
         consumers = []
         for _ in range(self.consumers):
             consumer = client.connect(broker.host, broker.port, receive_buffer_bytes=4096)
             consumer.sendall(fetch.at(0))
             consumers.append(consumer)
         time.sleep(SETTLE_S)
-        grown = resident_bytes(broker.pid) - before
+        grown_kb = 1000 * (resident_mb([broker.pid]) - before_mb)
         _close(consumers)
-        return {"rss_kb_each": grown / self.consumers / 1000}
+        return {"rss_kb_each": grown_kb / self.consumers}
 
 
-def _greet(broker: RunningBroker, hello: bytes) -> socket.socket:
+def _connect_and_request(broker: RunningBroker, hello: bytes) -> socket.socket:
     peer = client.connect(broker.host, broker.port)
     peer.sendall(hello)
     if not peer.recv(65_536):
-        raise client.BrokerAnswer("the broker closed the connection")
+        raise client.UnexpectedResponse("the broker closed the connection")
     return peer
 
 

@@ -1,4 +1,4 @@
-"""Fetch: a log of 16 KiB batches read from the page cache, by the size of a fetch."""
+"""Measures the cost of fetching 16 KiB batches from the page cache, for several fetch sizes."""
 
 import time
 import uuid
@@ -7,14 +7,15 @@ from pathlib import Path
 from harness.broker import RunningBroker
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario, per_gb
 from bench.scenarios.produce import IN_FLIGHT
+from minikafka.experiments.lab.meters import Stopwatch
 
 LOG_BYTES = 128 << 20
 
 
 class FetchLog(Scenario):
-    """One connection, one partition, the same log over and over."""
+    """Reads the log of one partition repeatedly over one connection."""
 
     def __init__(
         self,
@@ -33,9 +34,9 @@ class FetchLog(Scenario):
         size = f"{fetch_bytes >> 20} MiB" if fetch_bytes >= 1 << 20 else f"{fetch_bytes >> 10} KiB"
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, {size} per fetch, {in_flight} in flight", "s/GB"),
-            Figure("user_s_per_gb", "of it in user mode", "s/GB"),
+            Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -60,14 +61,13 @@ class FetchLog(Scenario):
     def _measure(
         self, broker: RunningBroker | floor.Floor, fetch: frames.Fetch, end_offset: int
     ) -> Figures:
-        with (
-            client.connect(broker.host, broker.port) as connection,
-            measured(broker) as watch,
-        ):
+        with client.connect(broker.host, broker.port) as connection:
+            watch = Stopwatch([broker.pid])
             fetched = client.fetch_log(
                 connection, fetch, self.produce, end_offset, self.round_bytes, self.in_flight
             )
-        return watch.per_gb(fetched.batch_bytes)
+            usage = watch.read()
+        return per_gb(usage, fetched.batch_bytes)
 
     def finish(self, broker: RunningBroker) -> None:
         with broker.connect() as admin:

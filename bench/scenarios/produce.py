@@ -1,4 +1,4 @@
-"""Produce: by batch size, many small requests, and the wait for one acknowledgement."""
+"""Measures the cost of producing batches and small requests, and the acknowledgement latency."""
 
 import statistics
 import time
@@ -7,16 +7,17 @@ from pathlib import Path
 from harness.broker import RunningBroker
 
 from bench import client, floor, frames
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario, per_gb
+from minikafka.experiments.lab.meters import Stopwatch
 
 IN_FLIGHT = 8
 
 
 class ProduceBatches(Scenario):
-    """One connection, eight requests in flight, one batch per request, one partition, acks=1.
+    """Produces to one partition with acks=1, one batch per request and eight requests in flight.
 
-    `records` None means: as many as fill 16 KiB. Each round has a topic of its own, deleted
-    afterwards, so that the disk does not fill.
+    If `records` is None, each batch has as many records as fit into 16 KiB. Each round creates a
+    topic and deletes it afterwards, so that the disk does not fill up.
     """
 
     def __init__(
@@ -31,9 +32,9 @@ class ProduceBatches(Scenario):
         batch = f"{self.records} × {record_bytes} B"
         self.figures = (
             Figure("cpu_s_per_gb", f"broker CPU, batches of {batch}", "s/GB"),
-            Figure("user_s_per_gb", "of it in user mode", "s/GB"),
+            Figure("user_s_per_gb", "user-mode part of the broker CPU", "s/GB"),
             Figure("mb_per_s", "throughput", "MB/s", more_is_better=True),
-            Figure("client_cpu_s_per_gb", "the client's own CPU", "s/GB"),
+            Figure("client_cpu_s_per_gb", "client CPU", "s/GB"),
         )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -45,7 +46,9 @@ class ProduceBatches(Scenario):
             admin.create_topic(topic)
             figures = self._measure(broker, produce)
             stored = admin.end_offset(topic)
-            assert stored == (count + IN_FLIGHT) * self.records, f"{stored} records are stored"
+            assert stored == (count + IN_FLIGHT) * self.records, (
+                f"the log has an unexpected record count: {stored}"
+            )
             admin.delete_topic(topic)
         wait_until_removed(broker, topic)
         return figures
@@ -59,21 +62,28 @@ class ProduceBatches(Scenario):
         count = self.round_bytes // produce.value_bytes
         with client.connect(server.host, server.port) as connection:
             client.produce_pipelined(connection, produce, IN_FLIGHT, IN_FLIGHT)
-            with measured(server) as watch:
-                client.produce_pipelined(connection, produce, count, IN_FLIGHT)
-        return watch.per_gb(count * produce.value_bytes)
+            watch = Stopwatch([server.pid])
+            client.produce_pipelined(connection, produce, count, IN_FLIGHT)
+            usage = watch.read()
+        return per_gb(usage, count * produce.value_bytes)
 
 
 def wait_until_removed(broker: RunningBroker, topic: str) -> None:
-    """Until the files are gone: giving their pages back costs 0.1 s/GB, and no later round's."""
+    """Wait until the files of a deleted topic have been removed.
+
+    Freeing their pages costs 0.1 CPU-seconds per GB, which must not be charged to a later round.
+    """
     deadline = time.perf_counter() + 60
     while any(broker.log_dir.glob(f"{topic}*")):
-        assert time.perf_counter() < deadline, f"{topic} is still on the disk"
+        assert time.perf_counter() < deadline, f"the files of {topic} were not removed"
         time.sleep(0.02)
 
 
 class SmallRequests(Scenario):
-    """Batches of one 100 B record: eight in flight on one connection, or one on each of many."""
+    """Sends Produce requests that each contain one 100 B record.
+
+    A single connection has eight requests in flight. With several connections, each has one.
+    """
 
     def __init__(self, name: str, *, connections: int, requests: int) -> None:
         self.name = name
@@ -83,7 +93,7 @@ class SmallRequests(Scenario):
         self.figures = (
             Figure("cpu_us_per_request", f"broker CPU, 1 × 100 B, {where}", "µs/request"),
             Figure("requests_per_s", "throughput", "requests/s", more_is_better=True),
-            Figure("client_cpu_us_per_request", "the client's own CPU", "µs/request"),
+            Figure("client_cpu_us_per_request", "client CPU", "µs/request"),
         )
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -97,18 +107,19 @@ class SmallRequests(Scenario):
     def run(self, broker: RunningBroker | floor.Floor) -> Figures:
         produce = frames.produce(self.name, 100, 1, int(time.time() * 1000))
         connections = [client.connect(broker.host, broker.port) for _ in range(self.connections)]
-        with measured(broker) as watch:
-            if self.connections == 1:
-                client.produce_pipelined(connections[0], produce, self.requests, IN_FLIGHT)
-            else:
-                client.produce_from_many(connections, produce, self.requests)
+        watch = Stopwatch([broker.pid])
+        if self.connections == 1:
+            client.produce_pipelined(connections[0], produce, self.requests, IN_FLIGHT)
+        else:
+            client.produce_from_many(connections, produce, self.requests)
+        usage = watch.read()
         for connection in connections:
             connection.close()
         return {
-            "cpu_us_per_request": watch.broker.total_s / self.requests * 1e6,
-            "requests_per_s": self.requests / watch.elapsed_s,
-            "client_cpu_us_per_request": watch.client_s / self.requests * 1e6,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "cpu_us_per_request": usage.broker_cpu_s / self.requests * 1e6,
+            "requests_per_s": self.requests / usage.elapsed_s,
+            "client_cpu_us_per_request": usage.client_cpu_s / self.requests * 1e6,
+            "other_cores_busy": usage.other_cores,
         }
 
     def finish(self, broker: RunningBroker) -> None:
@@ -117,12 +128,12 @@ class SmallRequests(Scenario):
 
 
 class AckLatency(Scenario):
-    """One connection, one 100 B record at a time, acks=all: how long until it is acknowledged."""
+    """Measures the latency of producing one 100 B record at a time with acks=all."""
 
     name = "latency"
     figures = (
-        Figure("p50_ms", "one acked produce at a time, p50", "ms"),
-        Figure("p99_ms", "p99", "ms"),
+        Figure("p50_ms", "produce latency, p50", "ms"),
+        Figure("p99_ms", "produce latency, p99", "ms"),
         Figure("cpu_us_per_request", "broker CPU", "µs/request"),
     )
 
@@ -139,17 +150,16 @@ class AckLatency(Scenario):
 
     def run(self, broker: RunningBroker | floor.Floor) -> Figures:
         produce = frames.produce(self.name, 100, 1, int(time.time() * 1000), acks=-1)
-        with (
-            client.connect(broker.host, broker.port) as connection,
-            measured(broker) as watch,
-        ):
+        with client.connect(broker.host, broker.port) as connection:
+            watch = Stopwatch([broker.pid])
             waits = client.produce_one_at_a_time(connection, produce, self.requests)
+            usage = watch.read()
         percentiles = statistics.quantiles(waits, n=100)
         return {
             "p50_ms": percentiles[49],
             "p99_ms": percentiles[98],
-            "cpu_us_per_request": watch.broker.total_s / self.requests * 1e6,
-            "other_cores_busy": watch.others_s / watch.elapsed_s,
+            "cpu_us_per_request": usage.broker_cpu_s / self.requests * 1e6,
+            "other_cores_busy": usage.other_cores,
         }
 
     def finish(self, broker: RunningBroker) -> None:

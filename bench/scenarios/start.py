@@ -1,24 +1,24 @@
-"""Start: time from exec to the first response, and the memory of an idle broker."""
+"""Measures the time from process start to the first response, and the memory of an idle broker."""
 
 import time
 
 from harness.broker import RunningBroker
 
-from bench import accounting
 from bench.scenario import Figure, Figures, Scenario
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 IDLE_S = 2.0
 
 
 class Start(Scenario):
-    """A new process on empty storage. Formatting, which Kafka's users do by hand, is apart."""
+    """Starts a broker on empty storage. Kafka's manual formatting step is timed separately."""
 
     name = "start"
     fresh = True
     figures = (
-        Figure("first_answer_ms", "exec → first answered ApiVersions", "ms", ratio_below=0.1),
-        Figure("format_ms", "formatting the storage before", "ms"),
-        Figure("cpu_s", "CPU until idle", "s"),
+        Figure("first_answer_ms", "time from start to the first response", "ms", ratio_below=0.1),
+        Figure("format_ms", "time to format the storage", "ms"),
+        Figure("cpu_s", "CPU used for startup", "s"),
         Figure("idle_rss_mb", f"RSS after {IDLE_S:.0f} s idle", "MB", at_most=50),
     )
 
@@ -30,6 +30,6 @@ class Start(Scenario):
         return {
             "first_answer_ms": start_s * 1000,
             "format_ms": format_s * 1000,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
-            "idle_rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+            "cpu_s": cpu_s([broker.pid]),
+            "idle_rss_mb": resident_mb([broker.pid]),
         }

@@ -1,4 +1,4 @@
-"""Prints one table; the exit code is 1 if the SDK misses one of its goals."""
+"""Runs the client benchmark and prints tables. The exit status is 1 if the SDK misses a goal."""
 
 from __future__ import annotations
 
@@ -21,46 +21,54 @@ import uvloop
 from harness import apache
 from harness.broker import RunningBroker, Software
 
+from bench import RESULTS
 from bench.machine_awake import machine_awake
 from bench.sdk import consume, latency, produce
 from bench.sdk.workload import PARTITION_COUNT, Workload, make_orders, order_json
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import text_table
 from minikafka_client import Admin, NewTopic
 
 RECORD_COUNT = 200_000
 SENDS_PER_ROUND = 1_000
-RESULTS = Path(__file__).parents[1] / "results"
 CONFLUENT = "confluent-kafka"
 
 
-class Way(NamedTuple):
-    """A way to produce or consume; a slow producer gets only a `share` of the records."""
+class ClientVariant(NamedTuple):
+    """A client and the API through which it produces or consumes.
+
+    A slow producer sends only the fraction `share` of the records.
+    """
 
     measure: Callable[[Workload], Awaitable[float]]
     share: float = 1
     goal: float | None = None
-    """The most that it should cost, as a multiple of confluent-kafka."""
+    """The upper bound on CPU time per record, as a multiple of confluent-kafka's."""
 
 
 PRODUCERS = {
-    "SDK `send`": Way(produce.send, goal=1.3),
-    CONFLUENT: Way(produce.confluent),
-    f"{CONFLUENT}, its defaults": Way(partial(produce.confluent, defaults=True)),
-    "SDK `send_many`": Way(produce.send_many),
-    "aiokafka": Way(produce.aiokafka, 0.1),
+    "SDK `send`": ClientVariant(produce.send, goal=1.3),
+    CONFLUENT: ClientVariant(produce.confluent),
+    f"{CONFLUENT}, default settings": ClientVariant(partial(produce.confluent, defaults=True)),
+    "SDK `send_many`": ClientVariant(produce.send_many),
+    "aiokafka": ClientVariant(produce.aiokafka, 0.1),
 }
-PRODUCERS_OF_UNIQUE_KEYS = {"SDK `send`": Way(produce.send), CONFLUENT: Way(produce.confluent)}
+PRODUCERS_OF_UNIQUE_KEYS = {
+    "SDK `send`": ClientVariant(produce.send),
+    CONFLUENT: ClientVariant(produce.confluent),
+}
 CONSUMERS = {
-    "SDK `async for`": Way(consume.async_for, goal=1.0),
-    CONFLUENT: Way(consume.confluent),
-    f"{CONFLUENT}, its defaults": Way(partial(consume.confluent, defaults=True)),
-    "SDK `batches()`": Way(consume.batches),
-    "SDK `batches()`, only `values()`": Way(partial(consume.batches, values_only=True)),
-    "aiokafka": Way(consume.aiokafka),
+    "SDK `async for`": ClientVariant(consume.async_for, goal=1.0),
+    CONFLUENT: ClientVariant(consume.confluent),
+    f"{CONFLUENT}, default settings": ClientVariant(partial(consume.confluent, defaults=True)),
+    "SDK `batches()`": ClientVariant(consume.batches),
+    "SDK `batches()`, only `values()`": ClientVariant(partial(consume.batches, values_only=True)),
+    "aiokafka": ClientVariant(consume.aiokafka),
 }
 
 
 class Row(NamedTuple):
-    """A line of the table. Times are in µs; `ratios` are to `baseline`, one for each round."""
+    """A row of the result table. `ratios` holds the ratio to `baseline` in each round."""
 
     what: str
     client: str
@@ -73,13 +81,19 @@ class Row(NamedTuple):
     def met(self) -> bool:
         return self.goal is None or statistics.median(self.ratios) <= self.goal
 
-    def text(self) -> str:
+    def cells(self) -> dict[str, str]:
         ratio = f"{statistics.median(self.ratios):.2f} × {self.baseline}"
         if min(self.ratios) < max(self.ratios):
             ratio += f" ({min(self.ratios):.2f}–{max(self.ratios):.2f})"
         goal = "" if self.goal is None else f"≤ {self.goal:.2f} {'ok' if self.met else 'MISSED'}"
         us = statistics.median(self.rounds_us)
-        return f"| {self.what} | {self.client} | {us:.2f} | {ratio} | {goal} |"
+        return {
+            "measurement": self.what,
+            "client": self.client,
+            "µs": f"{us:.2f}",
+            "ratio (range over rounds)": ratio,
+            "goal": goal,
+        }
 
 
 @asynccontextmanager
@@ -95,28 +109,37 @@ async def temporary_topic(bootstrap: str, partition_count: int) -> AsyncIterator
 
 
 async def cpu_rows(
-    what: str, ways: Mapping[str, Way], bootstrap: str, rounds: int, *, unique_keys: bool = False
+    what: str,
+    variants: Mapping[str, ClientVariant],
+    bootstrap: str,
+    rounds: int,
+    *,
+    unique_keys: bool = False,
 ) -> list[Row]:
-    """CPU time per record for each way; the order of turns moves with every round."""
-    names = list(ways)
+    """Measure each client's CPU time per record. The order of the clients rotates every round."""
+    names = list(variants)
     costs: dict[str, list[float]] = {name: [] for name in names}
     for number in range(rounds):
         orders = make_orders(RECORD_COUNT, seed=number, unique_keys=unique_keys)
         async with temporary_topic(bootstrap, PARTITION_COUNT) as topic:
-            # This warms the broker up, and is what the consumers read.
+            # This write warms up the broker and provides the records that the consumers read.
             await produce.confluent(Workload(bootstrap, topic, orders))
             first = number % len(names)
             for name in names[first:] + names[:first]:
-                load = Workload(bootstrap, topic, orders[: int(RECORD_COUNT * ways[name].share)])
-                costs[name].append(await ways[name].measure(load))
+                load = Workload(
+                    bootstrap, topic, orders[: int(RECORD_COUNT * variants[name].share)]
+                )
+                costs[name].append(await variants[name].measure(load))
     return [
-        Row(what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, ways[name].goal)
+        Row(
+            what, name, us, list(map(truediv, us, costs[CONFLUENT])), CONFLUENT, variants[name].goal
+        )
         for name, us in costs.items()
     ]
 
 
 async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
-    """Percentiles over the sends of all rounds."""
+    """Measure the p50 and p99 send latency, over the sends of all rounds together."""
     rows: list[Row] = []
     async with (
         temporary_topic(bootstrap, 1) as topic,
@@ -136,7 +159,7 @@ async def latency_rows(bootstrap: str, rounds: int) -> list[Row]:
 PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
     "produce": partial(cpu_rows, "produce", PRODUCERS),
     "unique-keys": partial(
-        cpu_rows, "produce, no key twice", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
+        cpu_rows, "produce, unique keys", PRODUCERS_OF_UNIQUE_KEYS, unique_keys=True
     ),
     "consume": partial(cpu_rows, "consume", CONSUMERS),
     "latency": latency_rows,
@@ -144,13 +167,12 @@ PARTS: Mapping[str, Callable[[str, int], Awaitable[list[Row]]]] = {
 
 
 async def compare(bootstrap: str, arguments: argparse.Namespace) -> list[Row]:
-    """Run everything and print it as it comes."""
-    print("| what | client | µs | ratio (lowest and highest round) | goal |\n" + "|---" * 5 + "|")
+    """Run the selected parts of the benchmark, print a table for each, and return all rows."""
     rows: list[Row] = []
     for part in arguments.only or PARTS:
-        for row in await PARTS[part](bootstrap, arguments.rounds):
-            rows.append(row)
-            print(row.text(), flush=True)
+        found = await PARTS[part](bootstrap, arguments.rounds)
+        print(table_markdown(text_table([row.cells() for row in found])), end="\n\n", flush=True)
+        rows += found
     return rows
 
 
@@ -164,9 +186,13 @@ def save(rows: list[Row], broker: str) -> Path:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.sdk")
-    parser.add_argument("bootstrap", nargs="?", help="HOST:PORT, else a broker is started")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", choices=PARTS, action="append")
+    parser.add_argument(
+        "bootstrap", nargs="?", help="the broker's HOST:PORT (default: start a local broker)"
+    )
+    parser.add_argument("--rounds", type=int, default=5, help="number of rounds (default: 5)")
+    parser.add_argument(
+        "--only", choices=PARTS, action="append", help="run only this part; may be repeated"
+    )
     arguments = parser.parse_args()
     bootstrap = name = arguments.bootstrap
     with ExitStack() as stack:
@@ -178,7 +204,7 @@ def main() -> int:
             stack.enter_context(machine_awake())
         print(f"broker: {name}")
         rows = uvloop.run(compare(bootstrap, arguments))
-    print(save(rows, name))
+    print(f"All rounds are saved in {save(rows, name)}")
     return 0 if all(row.met for row in rows) else 1
 
 

@@ -1,61 +1,64 @@
-"""Producing: each client's CPU time in µs per record, until all records are acknowledged."""
+"""Measures each client's CPU time, in µs per record, until all its records are acknowledged."""
 
 from __future__ import annotations
 
-from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # it has no types
+from aiokafka import AIOKafkaProducer  # type: ignore[import-untyped]  # aiokafka has no type hints.
 from confluent_kafka import Producer as ConfluentProducer
 
-from bench.sdk.workload import CpuTimer, Workload
+from bench.sdk.workload import Workload, start_stopwatch, us_per_record
 from minikafka_client import Producer
 
 _LINGER_MS = 5
 _QUEUED_AT_MOST = 40_000
-"""About the 16 MiB at which the SDK's `ready` waits."""
+"""The number of records in about 16 MiB, the buffer size at which the SDK's `ready` waits."""
 
 
 async def send(load: Workload) -> float:
-    """The SDK's `send`, with `ready` after every turn."""
+    """Produce with the SDK's `send`, awaiting `ready` after each chunk of records."""
     topic = load.topic
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(topic, b"{}")
-        timer = CpuTimer()
-        for turn in load.turns():
-            for key, value, sent in turn:
+        watch = start_stopwatch()
+        for chunk in load.chunks():
+            for key, value, sent in chunk:
                 producer.send(topic, value, key=key, headers=[("sent", sent)])
             await producer.ready()
         await producer.flush()
         assert not producer.metrics()["record-error-total"]
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def send_many(load: Workload) -> float:
-    """The SDK's `send_many` with one list. It does less: all records have the same header."""
+    """Produce with one call of the SDK's `send_many`.
+
+    This is less work than the other clients do, because all records share the same header.
+    """
     keys, values, sent = zip(*load.orders, strict=True)
     async with Producer(load.bootstrap, linger_ms=_LINGER_MS) as producer:
         await producer.send(load.topic, b"{}")
-        timer = CpuTimer()
+        watch = start_stopwatch()
         await producer.send_many(load.topic, values, keys=keys, headers=[("sent", sent[0])])
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def aiokafka(load: Workload) -> float:
-    """`send`, awaited for its place in the buffer only."""
+    """Produce with aiokafka's `send`, waiting for buffer space but not for each acknowledgement."""
     topic = load.topic
     async with AIOKafkaProducer(
         bootstrap_servers=load.bootstrap, acks="all", enable_idempotence=True, linger_ms=_LINGER_MS
     ) as producer:
         await producer.send_and_wait(topic, b"{}")
-        timer = CpuTimer()
+        watch = start_stopwatch()
         for key, value, sent in load.orders:
             await producer.send(topic, value, key=key, headers=[("sent", sent)])
         await producer.flush()
-        return timer.us_per_record(len(load.orders))
+        return us_per_record(watch, len(load.orders))
 
 
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
-    """`produce` of librdkafka's binding, which is C, without a delivery callback.
+    """Produce with confluent-kafka's `produce`, without a delivery callback.
 
-    With its `defaults` it is not idempotent and hashes keys by CRC-32.
+    With `defaults`, the producer is not idempotent and hashes keys with CRC-32.
     """
     topic = load.topic
     equal = {"enable.idempotence": True, "partitioner": "murmur2_random", "linger.ms": _LINGER_MS}
@@ -64,17 +67,17 @@ async def confluent(load: Workload, *, defaults: bool = False) -> float:
     )
     producer.produce(topic, b"{}")
     _flush(producer)
-    timer = CpuTimer()
-    for turn in load.turns():
-        for key, value, sent in turn:
+    watch = start_stopwatch()
+    for chunk in load.chunks():
+        for key, value, sent in chunk:
             producer.produce(topic, value, key=key, headers=[("sent", sent)])
         producer.poll(0)
         if len(producer) > _QUEUED_AT_MOST:
             _flush(producer)
     _flush(producer)
-    return timer.us_per_record(len(load.orders))
+    return us_per_record(watch, len(load.orders))
 
 
 def _flush(producer: ConfluentProducer) -> None:
     if left := producer.flush(30):
-        raise TimeoutError(f"confluent-kafka has not delivered {left} records")
+        raise TimeoutError(f"confluent-kafka did not deliver {left} records within 30 s")

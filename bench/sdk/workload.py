@@ -1,4 +1,4 @@
-"""What one measurement asks of a client, and how its CPU time is taken."""
+"""Generates the records that the client benchmark produces and consumes."""
 
 from __future__ import annotations
 
@@ -8,30 +8,32 @@ from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
+from minikafka.experiments.lab.meters import Stopwatch
+
 PARTITION_COUNT = 12
 CUSTOMER_COUNT = 50_000
 _DISTINCT_VALUES = 4096
-_RECORDS_PER_TURN = 500
+_RECORDS_PER_CHUNK = 500
 
 Order = tuple[bytes, bytes, bytes]
-"""(key, value, the value of the header "sent")."""
+"""A record's key, its value, and the value of its "sent" header."""
 
 
 class Workload(NamedTuple):
-    """The records that a producer sends, or as many as a consumer reads."""
+    """The topic and the records of one measurement. A consumer reads `len(orders)` records."""
 
     bootstrap: str
     topic: str
     orders: list[Order]
 
-    def turns(self) -> Iterator[list[Order]]:
-        """The records in portions, between which a producer lets its client work."""
-        for start in range(0, len(self.orders), _RECORDS_PER_TURN):
-            yield self.orders[start : start + _RECORDS_PER_TURN]
+    def chunks(self) -> Iterator[list[Order]]:
+        """Yield the records in chunks. A producer lets its client do I/O between two chunks."""
+        for start in range(0, len(self.orders), _RECORDS_PER_CHUNK):
+            yield self.orders[start : start + _RECORDS_PER_CHUNK]
 
 
 def order_json(random: Random, size_bytes: float) -> bytes:
-    """A JSON document of at least this size."""
+    """Return a JSON document of at least `size_bytes` bytes."""
     text = b'{"order":%d,"items":[' % random.getrandbits(63)
     while len(text) < size_bytes:
         text += b'{"sku":"A%d","n":%d},' % (random.randrange(100_000), random.randrange(9))
@@ -39,7 +41,10 @@ def order_json(random: Random, size_bytes: float) -> bytes:
 
 
 def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
-    """Sizes are log-normal around 300 bytes. Each key is an object of its own, as in a service."""
+    """Generate records whose value sizes are log-normal, with a median of 300 bytes.
+
+    Each key is a separate `bytes` object, as it would be in a real service.
+    """
     random = Random(seed)
     sizes = [min(4000, random.lognormvariate(5.7, 0.6)) for _ in range(_DISTINCT_VALUES)]
     values = [order_json(random, size) for size in sizes]
@@ -56,13 +61,12 @@ def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
     ]
 
 
-class CpuTimer:
-    """Runs from its creation."""
+def start_stopwatch() -> Stopwatch:
+    """Collect the previous client's garbage, so that it is not measured, and start a stopwatch."""
+    gc.collect()
+    return Stopwatch()
 
-    def __init__(self) -> None:
-        gc.collect()  # the previous client's garbage is not this one's cost
-        self._before_s = time.process_time()
 
-    def us_per_record(self, count: int) -> float:
-        """This is also seconds per million records."""
-        return (time.process_time() - self._before_s) / count * 1e6
+def us_per_record(watch: Stopwatch, count: int) -> float:
+    """Return this process's CPU time since `watch` started, in microseconds per record."""
+    return watch.read().client_cpu_s / count * 1e6

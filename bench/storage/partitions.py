@@ -1,4 +1,4 @@
-"""Many partitions: how long until the last one takes a produce, and what it is to have them."""
+"""Measures how long creating many partitions takes, and what they cost afterwards."""
 
 import statistics
 import tempfile
@@ -8,17 +8,19 @@ from pathlib import Path
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of
 
-from bench import accounting, client, floor, frames
+from bench import client, floor, frames
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
 from bench.storage.bystander import bystander
+from minikafka.experiments.lab.meters import Stopwatch, resident_mb
+from minikafka.protocol.errors import ErrorCode
 
-ASKED = 200
+PRODUCE_COUNT = 200
 IDLE_S = 5.0
 
 
 class Partitions(Scenario):
-    """`count` partitions in topics of a thousand, made one topic after the other."""
+    """Creates `count` partitions in topics of 1,000 partitions, one topic at a time."""
 
     fresh = True
 
@@ -26,18 +28,20 @@ class Partitions(Scenario):
         self.name = f"partitions-{count}"
         self._count = count
         self.figures = (
-            Figure("created_s", "CreateTopics → last partition took a produce", "s", 0.2),
-            Figure("cpu_s", "CPU of the broker for it", "s"),
-            Figure("longest_ms", "longest answer to another connection meanwhile", "ms", 1.0),
-            Figure("meanwhile_p99_ms", "answers to it, p99", "ms"),
-            Figure("connecting_ms", "to a new connection after each CreateTopics", "ms", 1.0),
-            Figure("rss_mb", "RSS with them", "MB", 0.4),
+            Figure(
+                "created_s", "time from CreateTopics until the last partition is writable", "s", 0.2
+            ),
+            Figure("cpu_s", "broker CPU during creation", "s"),
+            Figure("longest_ms", "another client's latency during creation, max", "ms", 1.0),
+            Figure("meanwhile_p99_ms", "another client's latency during creation, p99", "ms"),
+            Figure("connecting_ms", "first response on a new connection, max", "ms", 1.0),
+            Figure("rss_mb", "RSS with all partitions", "MB", 0.4),
             Figure("open_files", "open files", ""),
-            Figure("idle_cpu", "CPU while nothing is asked", "ms/s", at_most=10),
-            Figure("produce_ms", "produce to one of them, p50", "ms"),
-            Figure("produce_p99_ms", "produce to one of them, p99", "ms"),
-            Figure("metadata_ms", "Metadata of 1,000 of them, p50", "ms"),
-            Figure("killed_s", "kill -9, then all of them answer", "s"),
+            Figure("idle_cpu", "broker CPU when idle", "ms/s", at_most=10),
+            Figure("produce_ms", "produce latency, p50", "ms"),
+            Figure("produce_p99_ms", "produce latency, p99", "ms"),
+            Figure("metadata_ms", "Metadata latency for 1,000 partitions, p50", "ms"),
+            Figure("killed_s", "restart after kill -9, until all partitions respond", "s"),
         )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -48,26 +52,27 @@ class Partitions(Scenario):
             with traffic.connect(broker) as other, bystander(other.api_versions) as waits:
                 figures = self._create(broker, peer, names)
             figures |= _wait_figures(waits)
-            # Before the produces: each log's first batch is flushed in the background afterwards.
+            # Measure idle CPU before producing, because each log's first batch is later flushed in
+            # the background.
             figures["idle_cpu"] = self._idle_cpu(broker)
             for name in names:
                 for index in range(traffic.PARTITIONS_PER_TOPIC):
                     traffic.produce_when_ready(Topic(peer, name), index, batch)
             figures |= {
-                "rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+                "rss_mb": resident_mb([broker.pid]),
                 "open_files": traffic.open_files(broker.pid),
             }
-            taken = []
-            for number in range(ASKED):
+            latencies_ms = []
+            for number in range(PRODUCE_COUNT):
                 topic = Topic(peer, names[number % len(names)])
-                asked = time.perf_counter()
-                answer = topic.produce(batch, partition=number * 37 % (last + 1))
-                taken.append((time.perf_counter() - asked) * 1000)
-                assert answer.error_code == 0
-            taken.sort()
+                sent_at = time.perf_counter()
+                response = topic.produce(batch, partition=number * 37 % (last + 1))
+                latencies_ms.append((time.perf_counter() - sent_at) * 1000)
+                assert response.error_code == ErrorCode.NONE
+            latencies_ms.sort()
             figures |= {
-                "produce_ms": statistics.median(taken),
-                "produce_p99_ms": taken[int(ASKED * 0.99)],
+                "produce_ms": statistics.median(latencies_ms),
+                "produce_p99_ms": latencies_ms[int(PRODUCE_COUNT * 0.99)],
                 "metadata_ms": statistics.median(
                     self._metadata_ms(peer, name) for name in names * (30 // len(names))
                 ),
@@ -76,7 +81,7 @@ class Partitions(Scenario):
         return figures
 
     def run_floor(self, directory: Path) -> Figures:
-        """A directory and two files for each partition, while a bare loop answers the bystander."""
+        """Create a directory and two files per partition, while a client probes a floor server."""
         probe = frames.produce(self.name, 100, 1, 0)
         with (
             tempfile.TemporaryDirectory(dir=directory) as scratch,
@@ -84,42 +89,42 @@ class Partitions(Scenario):
             client.connect(server.host, server.port) as other,
             bystander(lambda: client.produce_one_at_a_time(other, probe, 1)) as waits,
         ):
-            started, cpu_s = time.perf_counter(), time.process_time()
+            watch = Stopwatch()
             for index in range(self._count):
                 log = Path(scratch, f"t-{index}")
                 log.mkdir()
                 (log / "partition.metadata").write_bytes(bytes(43))
                 (log / "0.log").touch(exist_ok=False)
-            created_s, cpu_s = time.perf_counter() - started, time.process_time() - cpu_s
-        return {"created_s": created_s, "cpu_s": cpu_s} | _wait_figures(waits)
+            usage = watch.read()
+        return {"created_s": usage.elapsed_s, "cpu_s": usage.client_cpu_s} | _wait_figures(waits)
 
     def _create(self, broker: RunningBroker, peer: Peer, names: list[str]) -> Figures:
-        before = accounting.cpu(broker.pid)
-        started = time.perf_counter()
+        watch = Stopwatch([broker.pid])
         connecting_ms = 0.0
         for name in names:
             traffic.create(peer, name, traffic.PARTITIONS_PER_TOPIC)
             with traffic.connect(broker) as other:
-                asked = time.perf_counter()
+                sent_at = time.perf_counter()
                 other.api_versions()
-                connecting_ms = max(connecting_ms, (time.perf_counter() - asked) * 1000)
+                connecting_ms = max(connecting_ms, (time.perf_counter() - sent_at) * 1000)
         last = traffic.PARTITIONS_PER_TOPIC - 1
         traffic.produce_when_ready(Topic(peer, names[-1]), last, batch_of(b"x" * 100))
+        usage = watch.read()
         return {
-            "created_s": time.perf_counter() - started,
-            "cpu_s": accounting.cpu(broker.pid).since(before).total_s,
+            "created_s": usage.elapsed_s,
+            "cpu_s": usage.broker_cpu_s,
             "connecting_ms": connecting_ms,
         }
 
     def _metadata_ms(self, peer: Peer, name: str) -> float:
-        asked = time.perf_counter()
+        sent_at = time.perf_counter()
         traffic.metadata(peer, name)
-        return (time.perf_counter() - asked) * 1000
+        return (time.perf_counter() - sent_at) * 1000
 
     def _idle_cpu(self, broker: RunningBroker) -> float:
-        before = accounting.cpu(broker.pid)
+        watch = Stopwatch([broker.pid])
         time.sleep(IDLE_S)
-        return accounting.cpu(broker.pid).since(before).total_s / IDLE_S * 1000
+        return watch.read().broker_cpu_s / IDLE_S * 1000
 
 
 def _wait_figures(waits: list[float]) -> Figures:
@@ -127,25 +132,25 @@ def _wait_figures(waits: list[float]) -> Figures:
 
 
 def restarted_s(broker: RunningBroker, names: list[str]) -> float:
-    """Kill the broker and start it again; seconds from exec until every partition answers."""
+    """Kill and restart the broker. Return the seconds from its start until all partitions work."""
     broker.kill()
     started = time.perf_counter()
     broker.start(traffic.TIMEOUT_S)
     for name in names:
-        until_answered(broker, name, traffic.PARTITIONS_PER_TOPIC)
+        wait_until_available(broker, name, traffic.PARTITIONS_PER_TOPIC)
     return time.perf_counter() - started
 
 
-def until_answered(broker: RunningBroker, name: str, count: int) -> None:
-    """Until `count` partitions of a topic tell their log ends."""
+def wait_until_available(broker: RunningBroker, name: str, count: int) -> None:
+    """Wait until at least `count` partitions of the topic return an end offset above 0."""
     deadline = time.monotonic() + traffic.TIMEOUT_S
     while True:
         try:
             with traffic.connect(broker) as peer:
-                while traffic.answered(peer, name, traffic.PARTITIONS_PER_TOPIC) < count:
-                    assert time.monotonic() < deadline, "not all partitions answer"
+                while traffic.count_available(peer, name, traffic.PARTITIONS_PER_TOPIC) < count:
+                    assert time.monotonic() < deadline, "some partitions did not become available"
                     time.sleep(0.005)
             return
         except ConnectionError:
-            assert time.monotonic() < deadline, "nobody answers"
+            assert time.monotonic() < deadline, "the broker did not accept connections"
             time.sleep(0.005)

@@ -1,14 +1,14 @@
-"""The start after a kill -9, with a gibibyte in a thousand partitions."""
+"""Measures the restart after `kill -9` of a broker that stores 1 GB in 1,000 partitions."""
 
 import time
 
 from harness.broker import RunningBroker
 from harness.peer import Topic, batch_of
 
-from bench import accounting
 from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
-from bench.storage.partitions import until_answered
+from bench.storage.partitions import wait_until_available
+from minikafka.experiments.lab.meters import cpu_s, resident_mb
 
 PARTITIONS = traffic.PARTITIONS_PER_TOPIC
 RECORDS = 64
@@ -17,17 +17,20 @@ TOPIC = "filled"
 
 
 class Restart(Scenario):
-    """1,000 partitions with 1 MB each in one batch, none of it flushed before the kill."""
+    """Writes one 1 MB batch to each of 1,000 partitions, then kills and restarts the broker.
+
+    The scenario does not flush the data before the kill.
+    """
 
     name = "restart"
     fresh = True
     new_memory_bytes = RECORDS * RECORD_BYTES * PARTITIONS
     figures = (
-        Figure("first_s", "exec → first partition answers after kill -9", "s", 1.0),
-        Figure("all_s", "exec → all partitions answer", "s", 1.0),
-        Figure("cpu_s", "CPU of the broker until then", "s"),
-        Figure("rss_mb", "RSS then", "MB"),
-        Figure("clean_s", "exec → all partitions answer after a clean stop", "s", 1.0),
+        Figure("first_s", "restart after kill -9, until the first partition responds", "s", 1.0),
+        Figure("all_s", "restart after kill -9, until all partitions respond", "s", 1.0),
+        Figure("cpu_s", "broker CPU for that restart", "s"),
+        Figure("rss_mb", "RSS after that restart", "MB"),
+        Figure("clean_s", "restart after a clean shutdown, until all partitions respond", "s", 1.0),
     )
 
     def run(self, broker: RunningBroker) -> Figures:
@@ -42,8 +45,8 @@ class Restart(Scenario):
         figures = {
             "first_s": first_s,
             "all_s": all_s,
-            "cpu_s": accounting.cpu(broker.pid).total_s,
-            "rss_mb": accounting.resident_bytes(broker.pid) / 1e6,
+            "cpu_s": cpu_s([broker.pid]),
+            "rss_mb": resident_mb([broker.pid]),
         }
         broker.stop(timeout_s=120)
         _, figures["clean_s"] = self._start(broker)
@@ -52,7 +55,7 @@ class Restart(Scenario):
     def _start(self, broker: RunningBroker) -> tuple[float, float]:
         started = time.perf_counter()
         broker.start(traffic.TIMEOUT_S, until_listed=False)
-        until_answered(broker, TOPIC, 1)
+        wait_until_available(broker, TOPIC, 1)
         first_s = time.perf_counter() - started
-        until_answered(broker, TOPIC, PARTITIONS)
+        wait_until_available(broker, TOPIC, PARTITIONS)
         return first_s, time.perf_counter() - started

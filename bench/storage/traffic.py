@@ -1,4 +1,4 @@
-"""What the scenarios ask of a broker: blocking requests through minikafka's own messages."""
+"""Blocking request helpers for the storage scenarios, built on minikafka's protocol classes."""
 
 import time
 from pathlib import Path
@@ -7,6 +7,7 @@ from typing import Any
 from harness.broker import RunningBroker
 from harness.peer import Peer, Topic
 
+from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from minikafka.protocol.messages.list_offsets import (
     ListOffsetsPartition,
@@ -26,23 +27,23 @@ def connect(broker: RunningBroker) -> Peer:
 
 
 def create(peer: Peer, name: str, partitions: int, replicas: int = 1) -> None:
-    """Ask for a topic; the broker may still be making it afterwards."""
+    """Send a CreateTopics request. The broker may still be creating the logs when this returns."""
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
     request = CreateTopicsRequest(topics=[topic], timeout_ms=int(TIMEOUT_S * 1000))
-    (answer,) = peer.call(request, 7).topics
-    assert answer.error_code == 0, answer
+    (response,) = peer.call(request, 7).topics
+    assert response.error_code == ErrorCode.NONE, response
 
 
 def produce_when_ready(topic: Topic, partition: int, batch: bytes) -> None:
-    """Produce as soon as the partition takes it."""
+    """Produce the batch, retrying until the partition accepts it."""
     deadline = time.monotonic() + TIMEOUT_S
     while topic.produce(batch, partition=partition).error_code:
-        assert time.monotonic() < deadline, f"{topic.name}-{partition} takes nothing"
+        assert time.monotonic() < deadline, f"{topic.name}-{partition} keeps rejecting writes"
         time.sleep(_RETRY_S)
 
 
-def answered(peer: Peer, topic: str, partitions: int) -> int:
-    """How many partitions tell their log end by now; a ListOffsets over all of them."""
+def count_available(peer: Peer, topic: str, partitions: int) -> int:
+    """Return how many partitions report an end offset above 0 in one ListOffsets request."""
     asked = [
         ListOffsetsPartition(partition_index=index, timestamp=_LATEST)
         for index in range(partitions)
@@ -50,12 +51,12 @@ def answered(peer: Peer, topic: str, partitions: int) -> int:
     request = ListOffsetsRequest(
         replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=asked)]
     )
-    (answer,) = peer.call(request, 7).topics
-    return sum(1 for found in answer.partitions if not found.error_code and found.offset > 0)
+    (response,) = peer.call(request, 7).topics
+    return sum(1 for found in response.partitions if not found.error_code and found.offset > 0)
 
 
 def metadata(peer: Peer, name: str) -> Any:
-    """Metadata of one topic."""
+    """Return the broker's Metadata response for one topic."""
     return peer.call(MetadataRequest(topics=[MetadataRequestTopic(name=name)]), 9)
 
 

@@ -1,4 +1,4 @@
-"""Requests that name thousands of partitions: what they cost, and how long others wait."""
+"""Measures requests that cover thousands of partitions, and how long they delay other clients."""
 
 import select
 import statistics
@@ -10,34 +10,46 @@ from harness.broker import RunningBroker
 from harness.peer import Peer, Topic, batch_of, fetch_request, framed
 
 from bench import floor
-from bench.scenario import Figure, Figures, Scenario, measured
+from bench.scenario import Figure, Figures, Scenario
 from bench.storage import traffic
+from minikafka.experiments.lab.meters import Stopwatch
 from minikafka.protocol.messages.fetch import FetchRequest
 from minikafka.protocol.messages.metadata import MetadataRequest
 
 TOPICS = 10
 REQUESTS = 1000
-TURNS = 2
+FETCH_VARIANTS = 2
 OTHER_VERSIONS = range(3, 12)
-"""Of Metadata; more than minikafka keeps encoded, so that each costs what the first one does."""
+"""The Metadata versions to cycle through.
+
+minikafka caches encoded responses for fewer versions than these, so every request misses the cache.
+"""
 
 
 class WideRequests(Scenario):
-    """Ten topics of 1,000 partitions. Answers are received, not decoded."""
+    """Sends Fetch and Metadata requests to a broker with ten topics of 1,000 partitions.
+
+    The client receives the responses without decoding them.
+    """
 
     name = "wide-requests"
     figures = (
         Figure("fetch_ms", "broker CPU, Fetch of 1,000 partitions without a session", "ms"),
-        Figure("metadata_ms", "Metadata of all 10,000 partitions, p50", "ms", 1.0),
-        Figure("others_ms", "longest answer to another connection meanwhile", "ms", at_most=10),
-        Figure("anew_ms", "the same with nothing kept from the last one, p50", "ms", 1.0),
+        Figure("metadata_ms", "cached Metadata for 10,000 partitions, p50", "ms", 1.0),
         Figure(
-            "anew_others_ms", "longest answer to another connection meanwhile", "ms", at_most=10
+            "others_ms", "another client's latency during cached Metadata, max", "ms", at_most=10
+        ),
+        Figure("anew_ms", "uncached Metadata for 10,000 partitions, p50", "ms", 1.0),
+        Figure(
+            "anew_others_ms",
+            "another client's latency during uncached Metadata, max",
+            "ms",
+            at_most=10,
         ),
     )
 
     def __init__(self) -> None:
-        # Sizes of (request, answer) in the last round, for the floor.
+        # The floor server needs the request and response sizes of the last round.
         self._fetch_bytes = self._metadata_bytes = 0, 0
 
     def prepare(self, broker: RunningBroker) -> None:
@@ -52,10 +64,10 @@ class WideRequests(Scenario):
         with traffic.connect(broker) as peer, traffic.connect(broker) as other:
             name = f"wide-{TOPICS - 1}"
             topic = Topic(peer, name, peer.describe_topic(name).topic_id)
-            requests = [_fetch(topic, turn) for turn in range(TURNS)]
+            requests = [_fetch(topic, variant) for variant in range(FETCH_VARIANTS)]
             for request in requests:
-                answers = peer.call(request, 16).responses[0].partitions
-                assert [each.partition_index for each in answers if each.records] == [500]
+                responses = peer.call(request, 16).responses[0].partitions
+                assert [each.partition_index for each in responses if each.records] == [500]
             frames = [framed(request, 16) for request in requests]
             self._fetch_bytes = _sizes(peer, frames[0])
             fetch_ms = _cpu_ms(broker, peer, frames)
@@ -79,40 +91,48 @@ class WideRequests(Scenario):
         return {"fetch_ms": fetch_ms, "metadata_ms": metadata_ms, "anew_ms": metadata_ms}
 
 
-def _fetch(topic: Topic, turn: int) -> FetchRequest:
-    """One partition has records left and another offset each turn; librdkafka rotates the order."""
+def _fetch(topic: Topic, variant: int) -> FetchRequest:
+    """Build a Fetch request for all partitions of the topic, of which only one has new records.
+
+    `variant` changes that partition's offset and rotates the partition order, as librdkafka does.
+    """
     indexes = range(traffic.PARTITIONS_PER_TOPIC)
-    offsets = dict.fromkeys([*indexes[turn:], *indexes[:turn]], 1) | {500: turn}
+    offsets = dict.fromkeys([*indexes[variant:], *indexes[:variant]], 1) | {500: variant}
     return fetch_request(topic.fetch_topic(offsets, 16), isolation_level=1)
 
 
 def _sizes(peer: Peer, frame: bytes) -> tuple[int, int]:
-    """Of a request and its answer, each with its size prefix."""
+    """Return the sizes of a request and its response, including their size prefixes."""
     return len(frame), 4 + len(peer.ask(frame).data)
 
 
 def _cpu_ms(server: RunningBroker | floor.Floor, peer: Peer, frames: Sequence[bytes]) -> float:
-    """What one request costs the server, when these come in turn."""
-    with measured(server) as watch:
-        for number in range(REQUESTS):
-            peer.ask(frames[number % len(frames)])
-    return watch.broker.total_s / REQUESTS * 1000
+    """Send the frames in rotation, and return the server's CPU time per request in milliseconds."""
+    watch = Stopwatch([server.pid])
+    for number in range(REQUESTS):
+        peer.ask(frames[number % len(frames)])
+    usage = watch.read()
+    return usage.broker_cpu_s / REQUESTS * 1000
 
 
 def _waits_ms(
-    peer: Peer, frames: Sequence[bytes], ask_another: Callable[[], object]
+    peer: Peer, frames: Sequence[bytes], other_request: Callable[[], object]
 ) -> tuple[float, float]:
-    """The median wait for these requests, and the longest for the others meanwhile."""
+    """Send the frames one at a time, while calling `other_request` repeatedly.
+
+    Return the median latency of the frames and the longest duration of `other_request`, in
+    milliseconds.
+    """
     own_s, others_s = [], []
     for frame in frames:
         started = time.perf_counter()
         peer.socket.sendall(frame)
         while True:
-            asked = time.perf_counter()
-            ask_another()
-            others_s.append(time.perf_counter() - asked)
+            sent_at = time.perf_counter()
+            other_request()
+            others_s.append(time.perf_counter() - sent_at)
             if select.select([peer.socket], [], [], 0.001)[0]:
                 break
-        peer.ask(b"")  # only receives
+        peer.ask(b"")  # This sends nothing and only receives the response.
         own_s.append(time.perf_counter() - started)
     return statistics.median(own_s) * 1000, max(others_s) * 1000

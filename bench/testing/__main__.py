@@ -1,4 +1,4 @@
-"""`python -m bench.testing`: each figure from fresh pytest processes, in about two minutes."""
+"""Time the test kit's fixtures in fresh pytest processes. This takes about a minute."""
 
 import argparse
 import json
@@ -13,23 +13,43 @@ from statistics import median
 
 from harness import apache
 
-from bench.testing import unused_plugin
+from minikafka.experiments.report.markdown import table_markdown
+from minikafka.experiments.table import text_table
 
 _ROOT = Path(__file__).parents[2]
 _KIT, _APACHE = "minikafka.testing.plugin", "bench.testing.apache_fixtures"
 _GOALS_MS = {
-    "one broker: fixture asked for → first answer": None,
-    "… from before the test file imports the SDK": None,
-    "… asked for in a file that imports no client": None,
-    "three brokers: fixture asked for → all have answered": 500,
-    "emptying after a test (median)": 10,
-    "twenty tests, with the broker's start": 2000,
+    "one broker: from fixture setup to the first response": None,
+    "one broker: including the test file's import of the SDK": None,
+    "one broker: in a test file that imports no client": None,
+    "three brokers: from fixture setup until all have responded": 500,
+    "reset after a test (median)": 10,
+    "twenty tests, including broker startup": 2000,
 }
 _ENVIRONMENT = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONDONTWRITEBYTECODE": ""}
+_OVERHEAD_ROUNDS = 100
+# Each run is forked after `import pytest`. That keeps the runs so short that the speed of the
+# machine hardly changes between them.
+_TIMED_RUNS = """
+import os, pytest, sys
+
+def run_s(paths, *options):
+    if not (pid := os.fork()):
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
+        sys.path += paths
+        os._exit(pytest.main(["test_nothing.py", *options]))
+    _, status, usage = os.wait4(pid, 0)
+    assert status == 0
+    return usage.ru_utime + usage.ru_stime
+
+ours = [os.path.abspath("ours")]
+rounds = range(int(sys.argv[1]))
+print([[run_s([]), run_s(ours, "-pno:minikafka"), run_s(ours)] for _ in rounds])
+"""
 
 
 def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
-    """(start, stop) in seconds by phase, in the order of the tests."""
+    """Run pytest and return the (start, stop) times of each phase in seconds, in test order."""
     with tempfile.TemporaryDirectory() as scratch:
         command = [sys.executable, "-m", "pytest", "-qs", "-c", os.devnull, f"--rootdir={_ROOT}"]
         command += [f"--basetemp={scratch}", "-p", "bench.testing.stopwatch", "-p", plugin]
@@ -48,7 +68,7 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
 
 
 def _measure(plugin: str) -> list[float]:
-    """The figures of `_GOALS_MS`, in seconds."""
+    """Return the duration in seconds of each entry of `_GOALS_MS`."""
     one = _run(plugin, "suite.py")
     bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
     return [
@@ -62,7 +82,7 @@ def _measure(plugin: str) -> list[float]:
 
 
 def _floor_s() -> float:
-    """The start of an interpreter that imports the broker's dependencies and nothing of ours."""
+    """Time the startup of an interpreter that imports only the broker's dependencies."""
     program = f"""import gc, os, sys; gc.disable(); sys.path += {sys.path!r}
 import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     began_s = time.perf_counter()
@@ -70,27 +90,62 @@ import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
     return time.perf_counter() - began_s
 
 
-def _print_row(name: str, ours_ms: float, other: str, goal_ms: int | None) -> None:
+def _unused_plugin_overhead_ms() -> tuple[float, float]:
+    """Return the CPU time that the installed package adds to a run that uses no fixture.
+
+    The first value is measured with the plugin enabled, and the second with it disabled.
+    """
+    with tempfile.TemporaryDirectory() as project:
+        Path(project, "test_nothing.py").write_text("def test_nothing(): pass")
+        install = [sys.executable, "-m", "pip", "install", "-qq", "--target"]
+        subprocess.run([*install, "theirs", "pytest"], cwd=project, check=True)
+        subprocess.run([*install, "ours", "--no-deps", str(_ROOT)], cwd=project, check=True)
+        command = [sys.executable, "-S", "-c", _TIMED_RUNS, str(_OVERHEAD_ROUNDS)]
+        environment = {"PYTHONPATH": f"{project}/theirs"}
+        rounds = json.loads(subprocess.check_output(command, cwd=project, env=environment))
+    return (
+        1000 * median(enabled - absent for absent, _, enabled in rounds),
+        1000 * median(disabled - absent for absent, disabled, _ in rounds),
+    )
+
+
+def _row(name: str, ours_ms: float, other: str = "", goal_ms: int | None = None) -> dict[str, str]:
     goal = f"{goal_ms:,} ms: {'met' if ours_ms <= goal_ms else 'MISSED'}" if goal_ms else ""
-    print(f"| {name} | {ours_ms:,.1f} ms | {other} | {goal} |")
+    return {
+        "measurement": name,
+        "minikafka": f"{ours_ms:,.1f} ms",
+        "Apache Kafka": other,
+        "goal": goal,
+    }
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=5, help="of the kit; Apache Kafka runs once")
-    parser.add_argument("--alone", action="store_true", help="without Apache Kafka")
+    parser.add_argument(
+        "--rounds",
+        type=int,
+        default=5,
+        help="number of rounds for the test kit; Apache Kafka runs once",
+    )
+    parser.add_argument("--alone", action="store_true", help="do not measure Apache Kafka")
     options = parser.parse_args()
     rounds = [[*_measure(_KIT), _floor_s()] for _ in range(max(1, options.rounds))]
     theirs = _measure(_APACHE) if not options.alone and apache.installed() else None
-    print("| | minikafka | Apache Kafka | goal |\n|---|---|---|---|")
+    rows = []
     for index, (name, goal_ms) in enumerate(_GOALS_MS.items()):
         ours_ms = 1000 * median(each[index] for each in rounds)
         other = "not run" if theirs is None else f"{1000 * theirs[index]:,.0f} ms"
-        _print_row(name, ours_ms, other, goal_ms)
-    _print_row("floor of a start", 1000 * median(each[-1] for each in rounds), "", None)
-    added_ms, disabled_ms = unused_plugin.measure(_ROOT)
-    _print_row("added to a run that uses no fixture", added_ms, "", None)
-    _print_row("… with `-p no:minikafka`", disabled_ms, "", None)
+        rows.append(_row(name, ours_ms, other, goal_ms))
+    rows.append(
+        _row(
+            "floor: importing only the broker's dependencies",
+            1000 * median(each[-1] for each in rounds),
+        )
+    )
+    added_ms, disabled_ms = _unused_plugin_overhead_ms()
+    rows.append(_row("CPU added to a run that uses no fixture", added_ms))
+    rows.append(_row("CPU added to a run with `-p no:minikafka`", disabled_ms))
+    print(table_markdown(text_table(rows)))
 
 
 if __name__ == "__main__":

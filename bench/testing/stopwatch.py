@@ -1,4 +1,4 @@
-"""A pytest plugin that prints, as JSON, when each phase of each test began and ended."""
+"""A pytest plugin that prints the start and end time of each test phase as JSON."""
 
 import json
 import time
@@ -8,14 +8,14 @@ import pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collectstart(collector: pytest.Collector) -> None:
-    """The kit begins to load its broker at this moment, so the clock starts here."""
+    """Print the time at which a test module is collected, when the kit starts loading a broker."""
     if isinstance(collector, pytest.Module):
-        _say("collected", time.time(), time.time())
+        _print_phase("collected", time.time(), time.time())
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    _say(report.when, report.start, report.stop)
+    _print_phase(report.when, report.start, report.stop)
 
 
-def _say(phase: str, start_s: float, stop_s: float) -> None:
+def _print_phase(phase: str, start_s: float, stop_s: float) -> None:
     print("\nstopwatch", json.dumps([phase, start_s, stop_s]))

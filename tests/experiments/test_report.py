@@ -1,4 +1,4 @@
-"""Reports say what the stored figures say, also when those contradict the answer."""
+"""Tests that reports reflect the stored results, even if those results contradict the answer."""
 
 import math
 import re
@@ -11,13 +11,13 @@ from xml.etree import ElementTree
 import pytest
 
 from minikafka.cli.main import main
-from minikafka.experiments.answer import Claim
+from minikafka.experiments.answer import Claim, SequenceDiagram
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.report.flame_graph import broker_stacks, flame_graph_svg
 from minikafka.experiments.report.markdown import index_markdown, page_markdown
 from minikafka.experiments.report.page import page_of
 from minikafka.experiments.results import Result, load_results
-from minikafka.experiments.table import Figure, median_rows
+from minikafka.experiments.table import Figure, Table, median_rows
 
 DOCS = Path(__file__).parents[2] / "docs" / "answers"
 STORED = {each.experiment.name: each for each in load_results(EXPERIMENTS, DOCS / "runs")}
@@ -33,7 +33,7 @@ def with_cells(result: Result, table: str, **cells: float) -> Result:
 
 
 @pytest.mark.parametrize("name", [each.name for each in EXPERIMENTS])
-def test_the_documented_page_is_what_its_run_gives(name: str) -> None:
+def test_committed_page_matches_the_page_generated_from_its_run(name: str) -> None:
     numbers = count(1)
     page = page_markdown(page_of(STORED[name]), lambda _: f"pictures/{name}-{next(numbers)}.svg")
     assert page == (DOCS / f"{name}.md").read_text(encoding="utf-8")
@@ -46,30 +46,51 @@ def test_the_index_lists_all_answers() -> None:
     assert index == (DOCS / "README.md").read_text(encoding="utf-8")
 
 
-def test_figures_that_contradict_the_answer_are_pointed_out_before_it() -> None:
+def test_contradicted_claim_causes_a_warning_above_the_answer() -> None:
     text = text_of(with_cells(STORED["acks"], "loss", lost=7))
-    notice = text.index("This run does not bear out")
-    assert text.index("Not fully borne out") < notice < text.index("loses 7 records at acks=0")
-    assert "DOES NOT HOLD: acks=all with a minimum of 2 loses no records: 14, expected 0." in text
+    notice = text.index("contradict the following claim")
+    assert (
+        text.index("contradict part of this answer")
+        < notice
+        < text.index("loses 7 records with acks=0")
+    )
+    assert (
+        "CONTRADICTED: acks=all with a minimum ISR of 2 loses no records (records lost): 14, "
+        "expected 0." in text
+    )
 
 
 @pytest.mark.parametrize(
     ("name", "cores", "warns"), [("acks", 1.5, True), ("acks", 0.1, False), ("quorum", 1.5, False)]
 )
-def test_a_busy_machine_is_pointed_out_where_it_matters(
+def test_busy_machine_causes_a_warning_only_for_real_time_measurements(
     name: str, cores: float, warns: bool
 ) -> None:
     result = replace(STORED[name], run=replace(STORED[name].run, other_load_cores=cores))
     assert ("The machine was busy" in text_of(result)) == warns
 
 
-def test_what_could_not_be_measured_is_neither_confirmed_nor_drawn(tmp_path: Path) -> None:
+def test_unmeasured_figures_are_not_confirmed_or_charted(tmp_path: Path) -> None:
     with_cells(STORED["replication"], "cost", broker_cpu=math.nan).save(tmp_path)
     assert "NaN" not in (tmp_path / "replication.json").read_text()
     (result,) = load_results(EXPERIMENTS, tmp_path)
-    assert "Only partly measured" in page_of(result).summary
-    assert "Not measured: They cost CPU (factor): n/a" in text_of(result)
-    assert "![CPU of all brokers]" not in page_markdown(page_of(result), lambda _: "picture")
+    assert "could measure only part" in page_of(result).summary
+    assert "Not measured: Three replicas use more CPU (ratio to one replica): n/a" in text_of(
+        result
+    )
+    chart = "![Total CPU time of all brokers]"
+    assert chart in page_markdown(page_of(STORED["replication"]), lambda _: "picture")
+    assert chart not in page_markdown(page_of(result), lambda _: "picture")
+
+
+def test_stored_values_are_displayed_with_their_labels() -> None:
+    result = STORED["who-assigns"]
+    assert "you get [0, 1]" in result.tables()[1].distinct("message")
+    blocks = page_of(result).blocks
+    tables = [each for each in blocks if isinstance(each, Table)]
+    diagrams = [each.table for each in blocks if isinstance(each, SequenceDiagram)]
+    assert diagrams == tables
+    assert "assigned partitions [0, 1]" in tables[1].distinct("message")
 
 
 def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
@@ -91,7 +112,7 @@ def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", ["", "[]", '{"run": {}, "rows": {}}'])
-def test_a_damaged_result_is_named(
+def test_damaged_result_file_is_reported_with_the_command_to_rerun(
     content: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "acks.json").write_text(content)
@@ -99,7 +120,7 @@ def test_a_damaged_result_is_named(
     assert "run `minikafka bench run acks` again" in capsys.readouterr().err
 
 
-def test_the_flame_graph_shows_the_work_of_brokers_alone() -> None:
+def test_flame_graph_omits_the_supervisor_and_imports() -> None:
     loop = "main (main.py:1);Runner.run (asyncio/runners.py:86)"
     broker = f'process 2:"python broker-1.properties";{loop}'
     stacks = broker_stacks(
@@ -116,7 +137,7 @@ def test_the_flame_graph_shows_the_work_of_brokers_alone() -> None:
     }
 
 
-def test_claims_include_their_bounds() -> None:
+def test_claim_bounds_are_inclusive() -> None:
     figures = (0.9, 1, 2, 2.1, math.nan)
     assert [Claim("", each, 1, 2).holds for each in figures] == [False, True, True, False, None]
     assert Claim("", False).holds is False

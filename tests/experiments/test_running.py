@@ -1,4 +1,4 @@
-"""`minikafka bench run` with the cheapest experiments; `make answers` runs all of them."""
+"""Tests `minikafka bench run` with the fastest experiments. `make answers` runs all of them."""
 
 import asyncio
 import io
@@ -15,11 +15,11 @@ import pytest
 from minikafka.cli.main import main
 from minikafka.experiments.catalogue import EXPERIMENTS
 from minikafka.experiments.errors import ExperimentError
-from minikafka.experiments.experiment import Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Options, measurement
 from minikafka.experiments.lab.group import PROTOCOLS, Group
 from minikafka.experiments.lab.loads import consume_bulk, produce_bulk
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.lab.target import open_target
-from minikafka.experiments.lab.world import TOPIC, World, simulate
 from minikafka.experiments.questions.producing.ordering import count_anomalies
 from minikafka.experiments.results import load_results
 from minikafka.experiments.runner import interrupt_on_termination, run_all
@@ -30,13 +30,13 @@ from minikafka_client import BrokerError
 Captured = pytest.CaptureFixture[str]
 
 
-def test_transcripts_bear_out_their_answers(tmp_path: Path, capsys: Captured) -> None:
+def test_simulated_transcripts_confirm_their_claims(tmp_path: Path, capsys: Captured) -> None:
     assert main(["bench", "run", "quorum", "who-assigns", "--strict", f"--results={tmp_path}"]) == 0
-    assert capsys.readouterr().err.startswith("Experiments, quick form, about")
+    assert capsys.readouterr().err.startswith("Running experiments in quick mode")
     assert len(load_results(EXPERIMENTS, tmp_path)) == 2
 
 
-def test_a_cluster_given_by_address_is_left_as_it_was(
+def test_experiment_leaves_an_existing_cluster_unchanged(
     tmp_path: Path, capsys: Captured, caplog: pytest.LogCaptureFixture
 ) -> None:
     with Cluster(config={"message.max.bytes": 100, "log.cleanup.policy": "compact"}) as kafka:
@@ -44,7 +44,7 @@ def test_a_cluster_given_by_address_is_left_as_it_was(
         words = ["bench", "run", "null-keys", "-b", kafka.bootstrap, f"--results={tmp_path}"]
         with kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
             assert main(words) == 1
-        assert "nothing was run" in capsys.readouterr().err
+        assert "no experiment was run" in capsys.readouterr().err
         with kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
             assert main([*words, "--strict"]) == 1
         assert "null-keys  FAILED" in capsys.readouterr().err
@@ -52,24 +52,28 @@ def test_a_cluster_given_by_address_is_left_as_it_was(
         assert main([*words, "--strict"]) == 0
         printed = capsys.readouterr()
         assert f"--bootstrap-server {kafka.bootstrap}" in printed.out
-        assert "INVALID_RECORD" not in printed.err + caplog.text  # the refusal that it provokes
+        # The experiment provokes this error on purpose, so it must not be logged.
+        assert "INVALID_RECORD" not in printed.err + caplog.text
         assert list(kafka.topics()) == ["minikafka-bench-of-a-colleague"]
 
 
-async def test_records_that_fail_unawaited_are_one_error(caplog: pytest.LogCaptureFixture) -> None:
+async def test_failures_of_unawaited_records_raise_a_single_error(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     with Cluster() as kafka, kafka.faults.error("Produce", "TOPIC_AUTHORIZATION_FAILED"):
         async with (
             open_target(Options(bootstrap=kafka.bootstrap)) as target,
             target.topic(8) as topic,
         ):
-            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012  # it comes at the end of the block
+            # The error is raised when the inner block exits.
+            with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):  # noqa: PT012
                 async with target.producer() as producer:
                     for partition in range(8):
                         producer.post(topic, b"value", partition=partition)
     assert "failed" not in caplog.text
 
 
-async def test_a_topic_that_stays_is_named() -> None:
+async def test_error_names_the_topic_that_could_not_be_deleted() -> None:
     with Cluster() as kafka, kafka.faults.error("DeleteTopics", "TOPIC_DELETION_DISABLED"):
         with pytest.raises(ExperimentError) as raised:
             async with open_target(Options(bootstrap=kafka.bootstrap)) as target, target.topic():
@@ -84,7 +88,7 @@ def test_sigterm_leaves_no_broker_and_no_data(
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     pids: list[int] = []
 
-    @measurement(Venue.ANY_CLUSTER, {})
+    @measurement(Environment.ANY_CLUSTER, {})
     async def interrupted(options: Options) -> AsyncIterator[Row]:
         async with open_target(options) as target, target.topic() as topic:
             pids.extend(target.pids)
@@ -104,7 +108,7 @@ def test_sigterm_leaves_no_broker_and_no_data(
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "complaint"),
+    ("words", "code", "message"),
     [
         ("run ack", 2, "there is no experiment 'ack'; choose from batching, acks"),
         ("run failures -b ADDRESS", 2, "failures must start its own brokers"),
@@ -116,14 +120,14 @@ def test_sigterm_leaves_no_broker_and_no_data(
         ("profile --seconds 0", 2, "must be at least 1"),
     ],
 )
-def test_what_cannot_work_is_refused(
-    words: str, code: int, complaint: str, tmp_path: Path, capsys: Captured
+def test_invalid_command_fails_with_an_explanation(
+    words: str, code: int, message: str, tmp_path: Path, capsys: Captured
 ) -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         words = words.replace("ADDRESS", f"127.0.0.1:{closed.getsockname()[1]}")
         assert main(["bench", *words.split(), f"--results={tmp_path}"]) == code
-    assert complaint in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 def test_the_list_names_every_experiment(capsys: Captured) -> None:
@@ -131,9 +135,9 @@ def test_the_list_names_every_experiment(capsys: Captured) -> None:
     assert {each.name for each in EXPERIMENTS} <= set(capsys.readouterr().out.split())
 
 
-def test_a_group_accounts_for_pauses_and_moves() -> None:
-    async def scenario(world: World) -> None:
-        group = Group(world, {TOPIC: 6})
+def test_simulated_group_tracks_unserved_time_and_moved_partitions() -> None:
+    async def scenario(cluster: SimulatedCluster) -> None:
+        group = Group(cluster, {TOPIC: 6})
         await group.form(dict.fromkeys("AB", PROTOCOLS["cooperative-sticky"]))
         await group.freeze("A", 2)
         assert await group.settle() == {"moved": 0, "idle_s": pytest.approx(3 * 2, abs=0.01)}

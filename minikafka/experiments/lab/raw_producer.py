@@ -1,10 +1,10 @@
-"""A producer without retries or bookkeeping, to show how a broker treats sequence numbers."""
+"""A producer with explicit sequence numbers and no retries, to show how a broker checks them."""
 
 from typing import Final, Self
 
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
-from minikafka.experiments.lab.world import TOPIC, World
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster
 from minikafka.protocol.errors import ErrorCode
 from minikafka.protocol.messages.init_producer_id import (
     InitProducerIdRequest,
@@ -25,25 +25,25 @@ _LAST_VERSION_WITH_TOPIC_NAMES: Final = 12
 
 
 class RawProducer:
-    """Writes batches of one record to partition 0 of a world's topic."""
+    """A producer that writes single-record batches to partition 0 of the simulated topic."""
 
     def __init__(self, channel: Channel, producer_id: int) -> None:
         self._channel = channel
         self._producer_id = producer_id
 
     @classmethod
-    async def connect(cls, world: World) -> Self:
-        """Get a producer id from broker 1."""
-        channel = await open_channel(world.host(1), PORT, client_id="raw", timeout_s=_TIMEOUT_S)
+    async def connect(cls, cluster: SimulatedCluster) -> Self:
+        """Connect to broker 1 and obtain a producer id."""
+        channel = await open_channel(cluster.host(1), PORT, client_id="raw", timeout_s=_TIMEOUT_S)
         request = InitProducerIdRequest(transactional_id=None)
         while (
             response := await channel.call(request, InitProducerIdResponse, _TIMEOUT_S)
         ).error_code:
-            pass  # the broker is still waiting for its first block of ids
+            pass  # The broker is still waiting for its first block of producer ids.
         return cls(channel, response.producer_id)
 
     async def send(self, value: bytes, sequence: int, epoch: int = 0) -> tuple[ErrorCode, int]:
-        """The broker's error code and the offset of the batch."""
+        """Send one batch, and return the error code and base offset from the response."""
         batch = build_batch(
             [(WallClock().now_ms(), None, value, ())],
             producer_id=self._producer_id,

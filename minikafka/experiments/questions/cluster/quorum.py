@@ -1,12 +1,17 @@
-"""An election and a commit of the metadata quorum, recorded from its state machines."""
+"""Records the messages of a leader election and of a commit in the controller quorum."""
 
 import asyncio
 from collections.abc import Iterator
 from typing import Final
 
-from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, Messages
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
-from minikafka.experiments.lab.world import Transcript, World, observing, simulate
+from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
+from minikafka.experiments.lab.simulated_cluster import (
+    SimulatedCluster,
+    Transcript,
+    observing,
+    simulate,
+)
 from minikafka.experiments.table import Figure, Row, Table
 from minikafka.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from minikafka.protocol.messages.fetch import FetchRequest
@@ -18,23 +23,26 @@ from minikafka.server.raft_core.node import RaftNode
 _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def election(options: Options) -> Iterator[Row]:
-    """The leader of three controllers loses power. Messages appear when they arrive, so those to
-    the dead node are missing."""
+    """The leader of three controllers loses power.
+
+    Each message is listed at the time of its arrival, so messages to the dead controller do not
+    appear.
+    """
     yield from simulate(_elect, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
-async def _elect(world: World) -> list[Row]:
+async def _elect(cluster: SimulatedCluster) -> list[Row]:
     await asyncio.sleep(2)
-    log, old = Transcript(world), world.active_controller()
-    log.add(world.host(old), "", "leader loses power")
-    world.nodes[old].crash(power=True)
+    log, old = Transcript(cluster), cluster.active_controller()
+    log.add(cluster.host(old), "", "leader loses power")
+    cluster.nodes[old].crash(power=True)
 
     def stepped(effects: Effects, node: RaftNode, event: Event, _now_ms: int) -> None:
-        host = world.host(node.node_id)
+        host = cluster.host(node.node_id)
         if message := _election_message(event):
-            log.add(world.host(message[0]), host, message[1])
+            log.add(cluster.host(message[0]), host, message[1])
         if any(isinstance(each, Elected) for each in effects.apply):
             log.add(host, "", f"leads epoch {node.epoch}")
 
@@ -57,24 +65,27 @@ def _election_message(event: Event) -> tuple[int, str] | None:
             return None
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def commit(options: Options) -> Iterator[Row]:
-    """A topic is created on a healthy quorum. One follower is 5 ms away, and a flush takes about
-    1 ms. Fetches that bring no news are left out."""
+    """A topic is created on a healthy quorum.
+
+    The link to one follower has a latency of 5 ms, and a flush takes about 1 ms. Fetch requests
+    that carry no new information are omitted.
+    """
     yield from simulate(_commit, topology="3+3", settings=_NO_IDLE_RECORDS)
 
 
-async def _commit(world: World) -> list[Row]:
+async def _commit(cluster: SimulatedCluster) -> list[Row]:
     await asyncio.sleep(2)
-    log, leader = Transcript(world), world.host(world.active_controller())
-    distant = next(host for host in map(world.host, world.controller_ids) if host != leader)
-    world.loop.network.link(leader, distant).latency_s = 0.005
+    log, leader = Transcript(cluster), cluster.host(cluster.active_controller())
+    distant = next(host for host in map(cluster.host, cluster.controller_ids) if host != leader)
+    cluster.loop.network.link(leader, distant).latency_s = 0.005
     flushed: set[int] = set()
 
     def stepped(effects: Effects, node: RaftNode, event: Event, _now_ms: int) -> None:
-        if node.node_id not in world.controller_ids:
+        if node.node_id not in cluster.controller_ids:
             return
-        host = world.host(node.node_id)
+        host = cluster.host(node.node_id)
         for batch in effects.persist.batches if effects.persist else ():
             records = f"records {batch.base_offset}–{batch.base_offset + batch.record_count - 1}"
             if host == leader:
@@ -90,46 +101,56 @@ async def _commit(world: World) -> list[Row]:
             if follower in flushed:
                 flushed.remove(follower)
                 offset = event.request.topics[0].partitions[0].fetch_offset
-                log.add(world.host(follower), host, f"Fetch from {offset}")
+                log.add(cluster.host(follower), host, f"Fetch from {offset}")
         if any(isinstance(each, Committed) for each in effects.apply):
             log.add(host, "", "commits" if host == leader else "learns of the commit")
 
     with observing(RaftNode, "step", stepped):
-        await world.create_topic()
+        await cluster.create_topic()
     return log.rows
 
 
 def explain(election: Table, commit: Table) -> Answer:
-    """Time the phases, and count the copies at the moment of the commit."""
+    """Build the answer from the election's timing and the number of copies at the commit."""
     asked, leads = _moments(election, "pre-vote"), _moments(election, "leads")
     granted = _moments(election, "granted")
     committed_ms = _moments(commit, "commits")[0]
     copies = sum(moment <= committed_ms for moment in _moments(commit, "flushed"))
     return Answer(
-        summary="""The controllers keep the metadata in a Raft log. A majority elects its leader,
-            and a record counts once a majority has it on disk.""",
-        finding=f"""After {asked[0]} ms without the leader, a follower asks whether the other would
-            vote for it. This pre-vote (KIP-996) is refused by a node that still trusts the leader,
-            so a single confused node cannot depose it. Once it is granted, the candidate raises the
-            epoch and asks for real votes. A node votes once per epoch, and only for a log at least
-            as recent as its own. With two votes of three, its own included, there is a new leader
-            at {leads[0]} ms.""",
-        advice=f"""Followers pull records with Fetch (KIP-595), flush them, and acknowledge them by
-            fetching from the next offset. The leader commits the new topic after {committed_ms} ms,
-            when {copies} of 3 have it on disk, without waiting for the distant one. Any two
-            majorities share a node, so every future leader has every committed record. Brokers
-            follow the same log without voting, which is what replaces ZooKeeper (KIP-500). Run
-            three controllers to survive one failure, or five to survive two.""",
+        summary="""The controllers store the metadata in a Raft log. A majority of them elects the
+            leader of that log, and a record is committed once a majority has written it to
+            disk.""",
+        finding=f"""After {asked[0]} ms without a leader, a follower asks the other follower whether
+            it would vote for it. A controller that still considers the leader alive refuses this
+            pre-vote (KIP-996), so a single controller with a bad connection cannot depose a healthy
+            leader. Once the pre-vote is granted, the candidate increments the epoch and requests
+            real votes. A controller votes only once per epoch, and only for a candidate whose log
+            is at least as recent as its own. The candidate needs two of the three votes, including
+            its own, and becomes the leader at {leads[0]} ms.""",
+        advice=f"""Followers pull records with Fetch requests (KIP-595) and flush them to disk. They
+            acknowledge the records by fetching from the next offset. The leader commits the new
+            topic after {committed_ms} ms, when {copies} of 3 controllers have it on disk, and does
+            not wait for the distant follower. Any two majorities have a controller in common, so
+            every future leader has every committed record. Brokers replicate the same log without
+            voting, and this log replaces ZooKeeper (KIP-500).
+
+            Run three controllers to tolerate one failure, or five to tolerate two.""",
         charts=[
-            Messages("An election among three controllers", election),
-            Messages("A commit", commit),
+            SequenceDiagram("Leader election among three controllers", election),
+            SequenceDiagram("Committing a metadata change", commit),
         ],
         claims=[
-            Claim("One leader is elected", len(leads) == 1),
+            Claim("Exactly one leader is elected", len(leads) == 1),
             Claim(
-                "It first wins a pre-vote and a vote", sum(ms <= leads[0] for ms in granted) >= 2
+                "The new leader wins a pre-vote and a vote before it takes over",
+                sum(ms <= leads[0] for ms in granted) >= 2,
             ),
-            Claim("The commit waits for a majority and no more (copies)", copies, 2, 2),
+            Claim(
+                "A commit waits for a majority, but not for all controllers (copies on disk)",
+                copies,
+                2,
+                2,
+            ),
         ],
     )
 
@@ -140,8 +161,9 @@ def _moments(transcript: Table, prefix: str) -> list[Figure]:
 
 EXPERIMENT: Final = Experiment(
     name="quorum",
-    question="How does the quorum agree without ZooKeeper?",
-    expectation="Two of three controllers should be enough, both to elect and to commit.",
+    question="How do the controllers agree on metadata without ZooKeeper?",
+    expectation="""Two of three controllers should be enough to elect a leader and to commit a
+        record.""",
     measurements=(election, commit),
     explain=explain,
     quick_s=1,

@@ -1,4 +1,4 @@
-"""The reasons behind the values that every guide recommends, each put to the test."""
+"""Tests the commonly recommended replica counts, in-flight limit and heartbeat interval."""
 
 import asyncio
 from collections.abc import Iterator
@@ -7,10 +7,10 @@ from random import Random
 from typing import Final
 
 from minikafka.experiments.answer import Answer, Bars, Claim
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.group import Group
 from minikafka.experiments.lab.raw_producer import RawProducer
-from minikafka.experiments.lab.world import TOPIC, World, simulate
+from minikafka.experiments.lab.simulated_cluster import TOPIC, SimulatedCluster, simulate
 from minikafka.experiments.table import Row, Table
 from minikafka_client import (
     DeliveryTimeout,
@@ -19,44 +19,46 @@ from minikafka_client import (
 
 
 @measurement(
-    Venue.SIMULATION,
+    Environment.SIMULATION,
     {
         "setup": "replicas / minimum ISR",
-        "tolerated": "brokers that may fail while writes go on",
+        "tolerated": "broker failures tolerated",
         "copies": "copies of the last acknowledged write",
     },
 )
 def replicas(options: Options) -> Iterator[Row]:
-    """The brokers of a partition are killed one by one, until acks=all writes stop."""
+    """The brokers that host a partition are killed one at a time, until acks=all writes stop."""
     for count, min_isr in ((2, 1), (2, 2), (3, 1), (3, 2), (3, 3)):
         yield {
             "setup": f"{count} / {min_isr}",
-            **simulate(_kill_in_turn, count, min_isr, topology="1+3"),
+            **simulate(_kill_one_by_one, count, min_isr, topology="1+3"),
         }
 
 
-async def _kill_in_turn(world: World, count: int, min_isr: int) -> Row:
-    await world.create_topic(replicas=count, configs={"min.insync.replicas": str(min_isr)})
+async def _kill_one_by_one(cluster: SimulatedCluster, count: int, min_isr: int) -> Row:
+    await cluster.create_topic(replicas=count, configs={"min.insync.replicas": str(min_isr)})
     isr_sizes = []
-    async with Producer(world.bootstrap, delivery_timeout_ms=3_000) as producer:
-        with suppress(DeliveryTimeout):  # the end that is being looked for
+    async with Producer(cluster.bootstrap, delivery_timeout_ms=3_000) as producer:
+        with suppress(DeliveryTimeout):  # The measurement ends at the first write that times out.
             for victim in range(count, 0, -1):
                 await producer.send(TOPIC, b"probe")
-                isr_sizes.append(len(world.led_by(1)[0].isr))
-                world.nodes[victim].crash(power=False)
+                isr_sizes.append(len(cluster.led_by(1)[0].isr))
+                cluster.nodes[victim].crash(power=False)
                 await asyncio.sleep(1)
     return {"tolerated": len(isr_sizes) - 1, "copies": isr_sizes[-1]}
 
 
-@measurement(Venue.SIMULATION, {"age": "n-th newest batch", "response": "response to its retry"})
+@measurement(
+    Environment.SIMULATION, {"age": "batch (1 is the newest)", "response": "response to the retry"}
+)
 def in_flight(options: Options) -> Iterator[Row]:
-    """An idempotent producer writes seven batches, and then sends each of them again."""
+    """An idempotent producer writes seven batches, and then sends each batch again."""
     yield from simulate(_retry_old_batches)
 
 
-async def _retry_old_batches(world: World) -> list[Row]:
-    await world.create_topic()
-    producer = await RawProducer.connect(world)
+async def _retry_old_batches(cluster: SimulatedCluster) -> list[Row]:
+    await cluster.create_topic()
+    producer = await RawProducer.connect(cluster)
     originals = [await producer.send(b"value", sequence) for sequence in range(7)]
     rows: list[Row] = []
     for age in range(1, 8):
@@ -68,67 +70,99 @@ async def _retry_old_batches(world: World) -> list[Row]:
 
 
 @measurement(
-    Venue.SIMULATION,
-    {"heartbeat": "heartbeat.interval.ms", "expelled": "pauses that cost the membership (of 10)"},
+    Environment.SIMULATION,
+    {"heartbeat": "heartbeat.interval.ms", "expelled": "removals from the group in 10 pauses"},
 )
 def heartbeats(options: Options) -> Iterator[Row]:
-    """A group member with a session timeout of 9 s freezes ten times for 5 s, at random moments."""
+    """A group member with a session timeout of 9 s is paused ten times for 5 s, at random times."""
     for interval_ms in (1_000, 3_000, 6_000, 8_000):
         yield {"heartbeat": interval_ms, "expelled": simulate(_freeze_repeatedly, interval_ms)}
 
 
-async def _freeze_repeatedly(world: World, interval_ms: int) -> int:
-    group, random = Group(world, {TOPIC: 1}), Random(0)
+async def _freeze_repeatedly(cluster: SimulatedCluster, interval_ms: int) -> int:
+    group, random = Group(cluster, {TOPIC: 1}), Random(0)
     await group.form({"A": {"session_timeout_ms": 9_000, "heartbeat_interval_ms": interval_ms}})
     for _ in range(10):
         await asyncio.sleep(random.random() * interval_ms / 1000)
         await group.freeze("A", 5)
         await group.settle()
-    return group.members["A"].expulsions
+    return group.members["A"].removal_count
 
 
 def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
-    """Check each rule against its neighbors."""
+    """Build the answer, which compares each recommended value with nearby values."""
     usual = replicas.row("3 / 2")
     safe = [row["setup"] for row in replicas.rows if row["tolerated"] and float(row["copies"]) > 1]
     window = in_flight.where(response="recognized").largest("age")
     third, late = heartbeats.row(3_000).expelled, heartbeats.row(8_000).expelled
     return Answer(
-        summary="""Three replicas with a minimum of two is arithmetic, five requests in flight is a
-            constant in the broker, and a heartbeat at a third of the session is a safety margin.
-            All three hold here.""",
-        finding=f"""Three replicas with a minimum ISR of two keep writing with {usual.tolerated}
-            broker down and still make {usual.copies} copies; every other setup of up to three gives
-            up one or the other. The broker recognizes a retry of a producer's last {window} batches
-            in a partition and no older one, hence the limit on requests in flight with idempotence
-            (KIP-98, the default since KIP-679). A member survives a pause of the session timeout
-            minus one heartbeat interval: of ten pauses of 5 s in a session of 9 s, {third} expel it
-            with a heartbeat every 3 s, and {late} with one every 8 s.""",
-        advice="""These three follow from the protocol, so they hold on any hardware. Other defaults
-            are judgments about typical workloads, and have been revised: `linger.ms` from 0 to 5
-            (KIP-1030), the consumer's session timeout from 10 to 45 s (KIP-735), and
-            `replica.lag.time.max.ms` from 10 to 30 s (KIP-537). The experiments `batching`,
-            `rebalances` and `replica-lag` measure the old and the new value of each.""",
+        summary="""Three replicas with a minimum ISR of two is the smallest setup that tolerates a
+            failure and still stores two copies. The limit of five in-flight requests matches a
+            constant in the broker. A heartbeat interval of a third of the session timeout is a
+            safety margin. The measurements support all three.""",
+        finding=f"""With three replicas and a minimum ISR of two, writes continue while
+            {usual.tolerated} broker is down, and each write still has {usual.copies} copies. Every
+            other setup with up to three replicas loses one of these two properties.
+
+            The broker recognizes a retry of a producer's last {window} batches in a partition, but
+            not of older batches. This is why idempotence limits the number of requests in flight
+            (KIP-98, enabled by default since KIP-679).
+
+            A group member survives a pause of up to the session timeout minus one heartbeat
+            interval. With a session timeout of 9 s, {third} of ten 5 s pauses remove the member
+            from its group if it sends a heartbeat every 3 s. With a heartbeat every 8 s, {late} of
+            the ten pauses do.""",
+        advice="""These three recommendations follow from the protocol, so they apply on any
+            hardware. Other defaults are judgments about typical workloads, and Kafka has changed
+            them over time: `linger.ms` from 0 to 5 (KIP-1030), the consumer's session timeout from
+            10 to 45 s (KIP-735), and `replica.lag.time.max.ms` from 10 to 30 s (KIP-537). The
+            experiments `batching`, `rebalances` and `replica-lag` measure the old and the new value
+            of each.""",
         charts=[
-            Bars("Availability: failures that writes survive", replicas, "setup", "tolerated"),
-            Bars("Durability: copies in the worst case", replicas, "setup", "copies"),
-            Bars("Pauses of 5 s in a session of 9 s", heartbeats, "heartbeat", "expelled"),
+            Bars(
+                "Availability: broker failures that writes survive", replicas, "setup", "tolerated"
+            ),
+            Bars("Durability: copies of a write in the worst case", replicas, "setup", "copies"),
+            Bars(
+                "Effect of 5 s pauses with a session timeout of 9 s",
+                heartbeats,
+                "heartbeat",
+                "expelled",
+            ),
         ],
         claims=[
-            Claim("Only 3 / 2 survives a failure with two copies", safe == ["3 / 2"]),
-            Claim("The broker remembers five batches", window, 5, 5),
-            Claim("Heartbeats at a third ride out the pauses (expulsions)", third, at_most=0),
-            Claim("Rare heartbeats do not (expulsions)", late, at_least=1),
+            Claim(
+                "Only 3 replicas with a minimum ISR of 2 survive a failure and keep two copies",
+                safe == ["3 / 2"],
+            ),
+            Claim(
+                "The broker recognizes retries of a producer's last five batches (batches)",
+                window,
+                5,
+                5,
+            ),
+            Claim(
+                "With a heartbeat every 3 s, the member survives the pauses (removals)",
+                third,
+                at_most=0,
+            ),
+            Claim(
+                "With a heartbeat every 8 s, the member is removed from the group (removals)",
+                late,
+                at_least=1,
+            ),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="usual-values",
-    question="Where do the usual recommended values come from, and do they hold?",
-    expectation="If a value has a reason, something should break just beyond it.",
+    question="Where do the commonly recommended settings come from, and are they right?",
+    expectation="""If there is a reason for a recommended value, something should break just beyond
+        that value.""",
     measurements=(replicas, in_flight, heartbeats),
     explain=explain,
     quick_s=3,
     full_s=3,
+    labels={"recognized": "recognized as a duplicate"},
 )

@@ -1,14 +1,14 @@
-"""What becomes of the batches in flight behind one that the broker refuses."""
+"""Shows what happens to in-flight batches when the broker rejects an earlier batch."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from itertools import product
 from typing import Final
 
-from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, Messages
-from minikafka.experiments.experiment import Experiment, Options, Venue, measurement
+from minikafka.experiments.answer import TRANSCRIPT, Answer, Claim, SequenceDiagram
+from minikafka.experiments.experiment import Environment, Experiment, Options, measurement
 from minikafka.experiments.lab.raw_producer import RawProducer
-from minikafka.experiments.lab.world import Transcript, World, simulate
+from minikafka.experiments.lab.simulated_cluster import SimulatedCluster, Transcript, simulate
 from minikafka.experiments.table import Row, Table
 from minikafka.testing import Cluster
 from minikafka_client import Producer
@@ -16,17 +16,20 @@ from minikafka_client import Producer
 _ERRORS: Final = {"retriable": "NOT_ENOUGH_REPLICAS", "final": "INVALID_RECORD"}
 
 
-@measurement(Venue.SIMULATION, TRANSCRIPT)
+@measurement(Environment.SIMULATION, TRANSCRIPT)
 def transcript(options: Options) -> Iterator[Row]:
-    """A scripted idempotent producer sends batch A, then B and C together, then C again in a new
-    epoch. B is larger than the topic allows. The responses are the broker's."""
-    yield from simulate(_converse)
+    """A scripted idempotent producer sends batch A, and then batches B and C together.
+
+    B is larger than the topic allows. The producer finally resends C in a new epoch. The responses
+    come from a real broker.
+    """
+    yield from simulate(_send_batches)
 
 
-async def _converse(world: World) -> list[Row]:
-    await world.create_topic(configs={"max.message.bytes": "1000"})
-    producer = await RawProducer.connect(world)
-    log = Transcript(world)
+async def _send_batches(cluster: SimulatedCluster) -> list[Row]:
+    await cluster.create_topic(configs={"max.message.bytes": "1000"})
+    producer = await RawProducer.connect(cluster)
+    log = Transcript(cluster)
 
     async def send(name: str, epoch: int, sequence: int, size_bytes: int = 10) -> None:
         log.add("producer", "broker", f"{name}: epoch {epoch}, sequence {sequence}")
@@ -40,17 +43,20 @@ async def _converse(world: World) -> list[Row]:
 
 
 @measurement(
-    Venue.TEST_KIT,
+    Environment.TEST_KIT,
     {
         "error": "error for B",
         "idempotence": "idempotence",
-        "log": "the log",
+        "log": "batches in the log",
         "failed": "reported as failed",
     },
 )
 async def outcomes(options: Options) -> AsyncIterator[Row]:
-    """The SDK sends batch A, then B to E together. The broker refuses B once, with
-    NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD (final)."""
+    """The SDK sends batch A, and then batches B to E together.
+
+    The broker rejects B once, with NOT_ENOUGH_REPLICAS (retriable) or INVALID_RECORD
+    (non-retriable).
+    """
     async with Cluster() as kafka:
         for (kind, code), idempotence in product(_ERRORS.items(), ("on", "off")):
             topic = await kafka.aio.create_topic(f"{kind}-{idempotence}", 1)
@@ -67,38 +73,41 @@ async def outcomes(options: Options) -> AsyncIterator[Row]:
 
 
 def explain(transcript: Table, outcomes: Table) -> Answer:
-    """Read the logs that each kind of error leaves."""
+    """Build the answer from the order of the log after each kind of error."""
     logs = {(row["error"], row["idempotence"]): row["log"] for row in outcomes.rows}
     kept, swapped, gap = logs["retriable", "on"], logs["retriable", "off"], logs["final", "on"]
-    refusals = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows
+    rejections = transcript.where(message="C: OUT_OF_ORDER_SEQUENCE_NUMBER").rows
     return Answer(
-        summary="""With idempotence the broker refuses them too, and the producer sends them again
-            in order. If the failure is final, they are written without the failed batch.""",
-        finding=f"""After B has failed, the broker still expects B's sequence number and refuses C.
-            If B can be retried, the log ends up as {kept}; without idempotence nothing holds the
-            others back, and it is {swapped}. If B's error is final, its number will never be used.
-            The producer then starts a new epoch and numbers the rest from zero (KIP-360), and the
-            log is {gap}.""",
-        advice="""Idempotence (KIP-98) promises order and no duplicates, but not that there are no
-            gaps. By the time your code hears that B has failed, C may be in the log. If C makes no
-            sense without B, wait for B's acknowledgement before you send C, or put both into one
-            transaction.""",
-        charts=[Messages("B fails for good while C is in flight", transcript)],
+        summary="""With idempotence, the broker rejects the later batches too, and the producer
+            resends them in order. If the error is not retriable, the later batches are written
+            without the failed batch.""",
+        finding=f"""After batch B has failed, the broker still expects B's sequence number, so it
+            rejects batch C. If B can be retried, the log ends up as {kept}. Without idempotence,
+            the broker accepts the later batches immediately, and the log is {swapped}. If B's error
+            is not retriable, its sequence number will never be used. The producer then starts a new
+            epoch and renumbers the remaining batches from zero (KIP-360), and the log is {gap}.""",
+        advice="""Idempotence (KIP-98) guarantees order and prevents duplicates, but it does not
+            prevent gaps. By the time your code learns that B has failed, C may already be in the
+            log. If C depends on B, wait for B's acknowledgement before you send C, or send both in
+            one transaction.""",
+        charts=[SequenceDiagram("B fails permanently while C is in flight", transcript)],
         claims=[
-            Claim("The broker refuses the batch behind a failed one", bool(refusals)),
-            Claim("A retry with idempotence keeps the order", kept == "A B C D E"),
-            Claim("A retry without it does not", swapped != "A B C D E"),
-            Claim("A final error leaves a gap", gap == "A C D E"),
+            Claim("The broker rejects the batch that follows a failed batch", bool(rejections)),
+            Claim("A retry with idempotence preserves the order", kept == "A B C D E"),
+            Claim("A retry without idempotence changes the order", swapped != "A B C D E"),
+            Claim("A non-retriable error leaves a gap in the log", gap == "A C D E"),
         ],
     )
 
 
 EXPERIMENT: Final = Experiment(
     name="failed-batch",
-    question="What becomes of the batches behind one that failed?",
-    expectation="They are already on the wire, so only the broker can keep them from overtaking.",
+    question="What happens to in-flight batches when an earlier batch fails?",
+    expectation="""The later batches have already been sent, so only the broker can stop them from
+        overtaking the failed batch.""",
     measurements=(transcript, outcomes),
     explain=explain,
     quick_s=1,
     full_s=1,
+    labels={"final": "non-retriable"},
 )
