@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from minikafka.server.settings.broker import BrokerSettings, find_setting, unprefixed
-from minikafka.server.settings.declare import SettingError
+from minikafka.server.settings.declare import SettingError, SettingRequestError
 
 #: The TLS keys that can be changed at run time only with a listener prefix.
 ONE_LISTENER: Final = frozenset(
@@ -82,3 +82,34 @@ def is_per_broker(key: str) -> bool:
     """Return whether a dynamic key can be set only for a single broker, and not cluster-wide."""
     declared = find_setting(unprefixed(key))
     return declared is not None and declared.dynamic == "per-broker"
+
+
+_THREAD_COUNTS = (
+    "background.threads",
+    "log.cleaner.threads",
+    "num.io.threads",
+    "num.network.threads",
+    "num.recovery.threads.per.data.dir",
+    "num.replica.fetchers",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.manager.follower.thread.pool.size",
+    "remote.log.reader.threads",
+)
+
+
+def check_thread_counts(before: BrokerSettings, after: BrokerSettings) -> None:
+    """Raise SettingRequestError if a thread count is more than halved or more than doubled.
+
+    minikafka uses one event loop instead of thread pools, but scripts that change these settings
+    should get the same errors as from Kafka.
+    """
+    for key in _THREAD_COUNTS:
+        old, new = before.value(key), after.value(key)
+        if new < old // 2:
+            allowed = f"must be at least half of the current value, which is {old}"
+        elif new > 2 * old:
+            allowed = f"must be at most double the current value, which is {old}"
+        else:
+            continue
+        raise SettingRequestError(key, str(new), allowed)

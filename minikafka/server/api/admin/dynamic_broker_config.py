@@ -15,8 +15,7 @@ from minikafka.server.metadata.image import BROKER_RESOURCE
 from minikafka.server.security.errors import SecurityConfigError
 from minikafka.server.settings.alter import Alteration, Operation, alter_broker
 from minikafka.server.settings.declare import SettingError
-from minikafka.server.settings.dynamic import settings_in_effect
-from minikafka.server.settings.thread_counts import require_steps
+from minikafka.server.settings.dynamic import check_thread_counts, settings_in_effect
 
 if TYPE_CHECKING:
     from minikafka.server.dispatch.context import RequestContext
@@ -64,7 +63,7 @@ def validate_broker_config_change(
         before = settings_in_effect(services.settings, cluster, own).settings
         after = (altered, own) if cluster_wide else (cluster, altered)
         settings = services.settings.with_dynamic(*after)
-        require_steps(before, settings)
+        check_thread_counts(before, settings)
         services.security.validate(settings, [key for key, _, _ in changes])
     except SecurityConfigError as error:
         raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
