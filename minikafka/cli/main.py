@@ -39,7 +39,7 @@ Administer a cluster:
   groups        describe groups, show their lag and reset their offsets
   transactions  list transactions and abort hanging ones
   configs       describe and alter the configs of topics, brokers and groups
-  cluster       check health, describe the quorum, retire brokers, change voters
+  cluster       check health, manage the quorum and decommission brokers
 
 Control access:
   acls          list, add and remove ACLs

@@ -17,7 +17,7 @@ from minikafka.server.network.listeners import Listeners
 from minikafka.server.security.channel_builder import ChannelBuilder
 from minikafka.server.settings.keys.listeners import Listener
 
-NOBODY = -1
+NO_NODE = -1
 
 
 class KnownLeader:
@@ -27,7 +27,7 @@ class KnownLeader:
         self.node_id = node_id
         self.is_leader = False
         self.channel_builder = ChannelBuilder()
-        self.leader_id = NOBODY
+        self.leader_id = NO_NODE
         self.leader_epoch = 0
         self.endpoint: tuple[str, int] | None = None
         self.callbacks: list[Callable[[int, int], None]] = []

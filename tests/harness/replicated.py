@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 from uuid import UUID, uuid5
 
+from harness.waiting import eventually
 from minikafka.channel.channel import Channel
 from minikafka.channel.connector import open_channel
 from minikafka.protocol.errors import ErrorCode, KafkaError
@@ -468,7 +469,5 @@ class World:
     async def until(self, condition: Callable[[], bool], within_s: float = 10) -> float:
         """Wait until `condition` is true, and return the simulated seconds that it took."""
         began = self.loop.now
-        while not condition():  # Polling is cheap in simulated time.
-            assert self.loop.now - began < within_s, "the condition was not met in time"
-            await asyncio.sleep(0.001)
+        await eventually(condition, timeout_s=within_s, interval_s=0.001)
         return self.loop.now - began

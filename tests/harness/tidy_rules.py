@@ -194,7 +194,7 @@ def _lines_of(function: Function) -> int:
 
 
 def docstring(module: Module) -> Iterator[Offence]:
-    """Every room and every file says what it is for. An empty file needs no words."""
+    """Every module that is not empty must have a docstring."""
     if module.source.strip() and not ast.get_docstring(module.tree):
         yield Offence(1, "no module docstring")
 

@@ -26,7 +26,7 @@ from minikafka.runtime.tasks import Scope
 from minikafka_client.cluster import Cluster
 from minikafka_client.consumer.completed_fetch import buffer_records
 from minikafka_client.consumer.error_queue import ErrorQueue
-from minikafka_client.consumer.nearest import NOBODY, NearestReplicas
+from minikafka_client.consumer.nearest import NO_NODE, NearestReplicas
 from minikafka_client.consumer.partition_state import UNKNOWN, PartitionState
 from minikafka_client.consumer.settings import READ_COMMITTED, FetchSettings
 from minikafka_client.consumer.subscription_state import SubscriptionState
@@ -221,7 +221,7 @@ class Fetcher:
             )
         elif data.preferred_read_replica in self._cluster.nodes:
             self._nearest.advise(state.topic_partition, data.preferred_read_replica)
-        elif data.preferred_read_replica != NOBODY:
+        elif data.preferred_read_replica != NO_NODE:
             self._back_off(state, "its preferred replica is unknown")
         else:
             self._buffer(state, data)

@@ -10,7 +10,7 @@ from typing import Final
 
 from minikafka_client.fetched import TopicPartition
 
-NOBODY: Final = -1
+NO_NODE: Final = -1
 
 
 class NearestReplicas:
@@ -25,10 +25,10 @@ class NearestReplicas:
 
     def of(self, topic_partition: TopicPartition) -> int:
         """Return the node id of the preferred replica, or NOBODY to read from the leader."""
-        node_id, until_s = self._advice.get(topic_partition, (NOBODY, 0.0))
-        if node_id != NOBODY and until_s <= self._now_s():
+        node_id, until_s = self._advice.get(topic_partition, (NO_NODE, 0.0))
+        if node_id != NO_NODE and until_s <= self._now_s():
             del self._advice[topic_partition]
-            return NOBODY
+            return NO_NODE
         return node_id
 
     def advise(self, topic_partition: TopicPartition, node_id: int) -> None:

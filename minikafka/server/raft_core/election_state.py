@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from minikafka.server.raft_core.voters import VoterSet
 
 FILE_NAME = "quorum-state"
-NOBODY = -1
+NO_NODE = -1
 
 
 class ElectionState(NamedTuple):
     """An epoch, its known leader and this node's vote in it. NOBODY means no leader or no vote."""
 
     epoch: int = 0
-    leader_id: int = NOBODY
-    voted_id: int = NOBODY
+    leader_id: int = NO_NODE
+    voted_id: int = NO_NODE
     voted_directory_id: UUID = NO_DIRECTORY
 
     def encode(self, kraft_version: int, voters: VoterSet) -> bytes:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 from minikafka.server.raft_core.effects import Committed, Deposed, EffectsBuilder
-from minikafka.server.raft_core.election_state import NOBODY, ElectionState
+from minikafka.server.raft_core.election_state import NO_NODE, ElectionState
 from minikafka.server.raft_core.leader_and_epoch import LeaderAndEpoch
 from minikafka.server.raft_core.leader_state import UNKNOWN_OFFSET, LeaderState
 from minikafka.server.raft_core.states import (
@@ -122,7 +122,7 @@ class QuorumState:
         if stored.leader_id == self.node_id:
             return ResignedState(stored.epoch, self.node_id)
         voted_key = VotedKey(stored.voted_id, stored.voted_directory_id)
-        if voted_key.is_nobody and stored.leader_id != NOBODY:
+        if voted_key.is_unset and stored.leader_id != NO_NODE:
             voted_key = VotedKey(stored.leader_id)  # See `voted_key`.
         return UnattachedState(stored.epoch, voted_key)
 
@@ -225,7 +225,7 @@ class QuorumState:
         state = self.state
         if isinstance(state, (LeaderState, ResignedState)):
             return VotedKey(self.node_id, self.directory_id)
-        if state.voted_key.is_nobody and state.leader_id != NOBODY:
+        if state.voted_key.is_unset and state.leader_id != NO_NODE:
             return VotedKey(state.leader_id)
         return state.voted_key
 
@@ -240,7 +240,7 @@ class QuorumState:
         if leader_id >= 0 and endpoint is not None:
             self.endpoints[leader_id] = endpoint
         if leader_id == self.node_id:
-            leader_id = NOBODY  # This node led that epoch before it restarted.
+            leader_id = NO_NODE  # This node led that epoch before it restarted.
         if epoch > self.epoch:
             if leader_id >= 0:
                 self.transition_to_follower(leader_id, epoch)

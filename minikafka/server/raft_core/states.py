@@ -27,7 +27,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from minikafka.server.raft_core.election_state import NOBODY, ElectionState
+from minikafka.server.raft_core.election_state import NO_NODE, ElectionState
 from minikafka.server.raft_core.leader_state import LeaderState
 from minikafka.server.raft_core.timeouts import NEVER
 from minikafka.server.raft_core.voters import NO_DIRECTORY
@@ -43,13 +43,13 @@ class VotedKey:
 
     __slots__ = ("directory_id", "node_id")
 
-    def __init__(self, node_id: int = NOBODY, directory_id: UUID = NO_DIRECTORY) -> None:
+    def __init__(self, node_id: int = NO_NODE, directory_id: UUID = NO_DIRECTORY) -> None:
         self.node_id = node_id
         self.directory_id = directory_id
 
     @property
-    def is_nobody(self) -> bool:
-        return self.node_id == NOBODY
+    def is_unset(self) -> bool:
+        return self.node_id == NO_NODE
 
     def matches(self, node_id: int, directory_id: UUID) -> bool:
         """Return whether the vote went to this replica. Directory ids are compared if both are
@@ -78,11 +78,11 @@ class UnattachedState:
 
     @property
     def leader_id(self) -> int:
-        return NOBODY
+        return NO_NODE
 
     def election_state(self) -> ElectionState:
         voted = self.voted_key
-        return ElectionState(self.epoch, NOBODY, voted.node_id, voted.directory_id)
+        return ElectionState(self.epoch, NO_NODE, voted.node_id, voted.directory_id)
 
 
 class ResignedState:
@@ -95,7 +95,7 @@ class ResignedState:
 
     @property
     def leader_id(self) -> int:
-        return NOBODY
+        return NO_NODE
 
     def election_state(self) -> ElectionState:
         return ElectionState(self.epoch, self.node_id)
@@ -157,14 +157,14 @@ class CandidateState(_EpochElection):
 
     @property
     def leader_id(self) -> int:
-        return NOBODY
+        return NO_NODE
 
     @property
     def voted_key(self) -> VotedKey:
         return VotedKey(self.node_id, self.directory_id)
 
     def election_state(self) -> ElectionState:
-        return ElectionState(self.epoch, NOBODY, self.node_id, self.directory_id)
+        return ElectionState(self.epoch, NO_NODE, self.node_id, self.directory_id)
 
 
 class FollowerState:

@@ -68,7 +68,7 @@ class VoteHandler:
             return False
         if state.voted_key.matches(requested.replica_id, requested.replica_directory_id):
             return True
-        if not state.voted_key.is_nobody or not self._is_log_up_to_date(requested):
+        if not state.voted_key.is_unset or not self._is_log_up_to_date(requested):
             return False
         voted_key = VotedKey(requested.replica_id, requested.replica_directory_id)
         deadline_ms = quorum.now_ms + quorum.timeouts.random_election_timeout_ms(quorum.random)

@@ -139,8 +139,8 @@ class Supervisor:
             count = len(self._brokers)
             what = f"{count} brokers listen" if count > 1 else "1 broker listens"
             sys.stdout.write(
-                f"minikafka: {what} on {addresses}; data in {self._data_directory}. Ctrl-C stops "
-                "all.\n"
+                f"minikafka: {what} on {addresses}; data in {self._data_directory}. "
+                "Press Ctrl-C to stop.\n"
             )
             sys.stdout.flush()
 
