@@ -226,8 +226,9 @@ class ActiveFaults:
                     nodes.start(node)
 
     def _can_serve(self, node: int) -> bool:
-        running, voters = self._nodes.running, voter_count(len(self._nodes.ids))
-        has_quorum = 2 * sum(each <= voters for each in running) > voters
+        running, ids = self._nodes.running, self._nodes.ids
+        voters = ids[: voter_count(len(ids))]
+        has_quorum = 2 * sum(each in running for each in voters) > len(voters)
         is_hindered = any(map(_impairs_nodes, self._effects(LinkFault))) or self._effects(DiskFault)
         return node in running and has_quorum and not is_hindered
 

@@ -1,6 +1,7 @@
 """Configuring a cluster through pytest's options and through the arguments of `Cluster`."""
 
 import asyncio
+import socket
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -116,3 +117,11 @@ def test_node_id_and_advertised_listeners_can_be_set_in_config(launcher, one):
     with Cluster(config=config, launcher=launcher) as cluster:
         assert first_advertised(cluster) == {0: one.bootstrap}
         assert cluster.addresses[0] != one.bootstrap
+
+
+def test_restarted_node_serves_when_its_fault_ends_whatever_the_first_node_id(launcher):
+    with Cluster(3, first_node_id=100, launcher=launcher) as cluster, cluster.faults.kill(102):
+        host, port = cluster.addresses[101].split(":")
+        with cluster.faults.kill(101):
+            pass
+        socket.create_connection((host, int(port))).close()
