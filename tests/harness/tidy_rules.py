@@ -201,10 +201,10 @@ def docstring(module: Module) -> Iterator[Offence]:
 
 _NUMBER = r"\d{1,3}(?![\w%-]|[.,]\d| (?:ms|s|bytes|[KMG]iB)\b)"
 _ERROR_NUMBER = re.compile(
-    # "Raises KafkaError 42", "error code 3", "fails with 14"
+    # A number after a word such as "raises" or "error".
     rf"(?:Error`?|\b[Ee]rrors?(?: codes?)?|\b[Rr]aises?|\b(?:fails?|refused|rejected) with)"
     rf":? \(?(?P<bare>{_NUMBER})"
-    # "UNKNOWN_TOPIC_ID (100)", "76 UNSUPPORTED_COMPRESSION_TYPE"
+    # A name with its number behind or in front of it.
     rf"|(?P<before>[A-Z_]{{5,}})`?,? \(?{_NUMBER}|(?<![\w.-])\d{{1,3}} \(?`?(?P<after>[A-Z_]{{5,}})"
 )
 

@@ -24,7 +24,7 @@ class NearestReplicas:
         self._advice: dict[TopicPartition, tuple[int, float]] = {}
 
     def of(self, topic_partition: TopicPartition) -> int:
-        """Return the node id of the preferred replica, or NOBODY to read from the leader."""
+        """Return the node id of the preferred replica, or NO_NODE to read from the leader."""
         node_id, until_s = self._advice.get(topic_partition, (NO_NODE, 0.0))
         if node_id != NO_NODE and until_s <= self._now_s():
             del self._advice[topic_partition]

@@ -21,7 +21,7 @@ NO_NODE = -1
 
 
 class ElectionState(NamedTuple):
-    """An epoch, its known leader and this node's vote in it. NOBODY means no leader or no vote."""
+    """An epoch, its known leader and this node's vote in it. NO_NODE means no leader or no vote."""
 
     epoch: int = 0
     leader_id: int = NO_NODE

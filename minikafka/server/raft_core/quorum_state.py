@@ -235,7 +235,7 @@ class QuorumState:
         """Adopt the leader and epoch that another node reported, if they are new information.
 
         They are new if the epoch is higher, or if this node did not know the current epoch's
-        leader. `leader_id` is NOBODY if the other node knows of no leader.
+        leader. `leader_id` is NO_NODE if the other node knows of no leader.
         """
         if leader_id >= 0 and endpoint is not None:
             self.endpoints[leader_id] = endpoint
