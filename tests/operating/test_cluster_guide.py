@@ -1,0 +1,162 @@
+"""Runs the commands of docs/cluster.md in a shell, exactly as the page shows them."""
+
+import json
+import shutil
+import signal
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import systemctl
+from harness.documents import shell_blocks
+from harness.machines import Machine, assert_orders, block, machines, write_orders
+
+START = "Starting a new cluster of three nodes"
+DISK = "Replacing a failed disk"
+NODE = "Replacing a failed node"
+UNTIL_HEALTHY = "until minikafka cluster health; do sleep 1; done"
+
+
+def run_step(machine: Machine, heading: str, number: int = 0) -> str:
+    """Run one block of the page, with the machine's user and the addresses of all three nodes."""
+    script = shell_blocks("cluster.md", heading)[number]
+    script = script.replace("chown -R minikafka", f"chown -R {machine.user}")
+    # The stand-in for systemctl does not start units at boot, so it has nothing to disable.
+    script = script.replace("systemctl disable --now", "systemctl stop")
+    servers = "10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"
+    return machine.run(f"export MINIKAFKA_BOOTSTRAP_SERVER={servers}\n{script}")
+
+
+def run_concurrently(nodes: Sequence[Machine], script: str) -> None:
+    """Run a start command on all nodes together, because each start waits for a majority."""
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        list(pool.map(lambda node: node.run(script), nodes))
+
+
+def voter_ids(machine: Machine) -> list[int]:
+    quorum = json.loads(machine.run(f"minikafka cluster quorum --json -b {machine.bootstrap}"))
+    return sorted(voter["nodeId"] for voter in quorum["voters"])
+
+
+def replica_counts(machine: Machine) -> dict[int, int]:
+    """Return the number of replicas on each broker of a cluster with one directory per broker."""
+    directories = json.loads(machine.run("minikafka cluster log-dirs --json"))
+    return {each["broker"]: len(each["replicas"]) for each in directories}
+
+
+def assert_no_problems(machine: Machine) -> None:
+    machine.run(f"{UNTIL_HEALTHY}\nminikafka doctor /etc/minikafka/server.properties")
+
+
+@pytest.fixture
+def nodes() -> Iterator[list[Machine]]:
+    """A new cluster on three machines, and a fourth machine that has only the software."""
+    with machines(4) as all_machines:
+        first, *others = cluster = all_machines[:3]
+        for machine in all_machines:
+            machine.borrow_software()
+        run_step(first, START, 0)
+        for machine in others:
+            shutil.copy(first.root / "cluster.env", machine.root)
+        for machine in cluster:
+            run_step(machine, START, 1)
+            run_step(machine, START, 2)
+        run_concurrently(cluster, block("Install", 2))
+        run_step(first, START, 3)
+        assert voter_ids(first) == [1, 2, 3]
+        yield all_machines
+
+
+async def test_cluster_is_restarted_node_by_node_and_as_a_whole(nodes: list[Machine]) -> None:
+    first, *_ = cluster = nodes[:3]
+    await write_orders(first, b"new")
+    for machine in cluster:
+        run_step(machine, "Rolling restart", 0)
+    run_step(first, "Rolling restart", 1)
+    await write_orders(first, b"restarted")
+
+    for machine in cluster:
+        run_step(machine, "Graceful shutdown")
+    logs = [machine.unit.with_suffix(".journal").read_text() for machine in cluster]
+    assert all("INFO stopped" in log.splitlines()[-1] for log in logs)
+    assert "controlled shutdown failed: no controller is available" in logs[-1]
+    run_concurrently(cluster, "systemctl start minikafka")
+    assert_no_problems(first)
+    await assert_orders(first, b"new", b"restarted")
+
+
+async def test_node_votes_again_after_its_only_disk_is_replaced(nodes: list[Machine]) -> None:
+    first, _, third, _ = nodes
+    await write_orders(first, b"before")
+    systemctl.stop(third.unit, signal.SIGKILL)
+    shutil.rmtree(third.root / "var/lib/minikafka")
+    assert "observer" in run_step(third, DISK, 0)
+    run_step(third, DISK, 1)
+    assert_no_problems(third)
+
+    # Without the first node, the quorum and every write depend on the repaired node.
+    first.run("systemctl stop minikafka")
+    third.run(f"minikafka topics create later -r 2 -b {third.bootstrap}")
+    await write_orders(third, b"after")
+    await assert_orders(third, b"before", b"after")
+
+
+async def test_second_disk_is_replaced(nodes: list[Machine]) -> None:
+    first, second, *_ = nodes
+    second.run(block("Add or replace a disk", 0) + UNTIL_HEALTHY)
+    await write_orders(first, b"before")
+    disk = second.root / "mnt/disk2/minikafka"
+    second.run("systemctl stop minikafka")
+    shutil.rmtree(disk)
+    run_step(second, DISK, 2)
+    assert list(disk.glob("__transaction_state-*"))
+    assert_no_problems(second)
+    await assert_orders(second, b"before")
+
+
+def test_partition_without_another_replica_starts_again_empty(nodes: list[Machine]) -> None:
+    first, _, third, _ = nodes
+    first.run("minikafka topics create clicks -p 1 -r 1\nseq 3 | minikafka produce clicks")
+    first.run("minikafka partitions reassign clicks --brokers 3 --execute")
+    third.run("systemctl stop minikafka")
+    shutil.rmtree(third.root / "var/lib/minikafka")
+    run_step(third, DISK, 0)
+    assert "will be lost permanently: clicks-0" in run_step(third, DISK, 3)
+    run_step(third, DISK, 1)
+    first.run("echo new | minikafka produce clicks")
+    assert first.run("minikafka consume clicks -e -f '%o %s'") == "0 new"
+
+
+async def test_failed_node_is_replaced_by_a_new_node(nodes: list[Machine]) -> None:
+    first, second, third, fourth = nodes
+    await write_orders(first, b"before")
+    systemctl.stop(third.unit, signal.SIGKILL)
+    run_step(fourth, START, 1)
+    fourth.run(block("Install", 2))
+    run_step(fourth, NODE, 0)
+    assert "Broker 3 is unregistered." in run_step(fourth, NODE, 1)
+    for machine in (first, second, fourth):
+        run_step(machine, NODE, 2)
+    assert voter_ids(fourth) == [1, 2, 4]
+    assert_no_problems(first)
+
+    first.run("systemctl stop minikafka")
+    await write_orders(fourth, b"after")
+    await assert_orders(fourth, b"before", b"after")
+
+
+async def test_broker_is_added_and_decommissioned(nodes: list[Machine]) -> None:
+    first, *_, fourth = nodes
+    await write_orders(first, b"three")
+    run_step(fourth, "Adding a broker", 0)
+    fourth.run(block("Install", 2))
+    run_step(first, "Adding a broker", 1)
+    assert replica_counts(first)[4] > 0
+    assert voter_ids(first) == [1, 2, 3]
+    await write_orders(fourth, b"four")
+
+    assert "Stop the broker" in run_step(first, "Decommissioning a broker", 0)
+    assert "Broker 4 is unregistered." in run_step(fourth, "Decommissioning a broker", 1)
+    assert sorted(replica_counts(first)) == [1, 2, 3]
+    assert_no_problems(first)
+    await assert_orders(first, b"three", b"four")
