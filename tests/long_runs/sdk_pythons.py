@@ -28,7 +28,7 @@ QUICK_TESTS = (
 )
 ALL_TESTS = ("tests/unit/client", "tests/cluster/test_sdk_*.py", "tests/cluster/sdk_consumer")
 # Only these packages are installed, because the whole `test` extra takes minutes.
-QUICK_PACKAGES = ("pytest", "pytest-asyncio", "opentelemetry-sdk")
+QUICK_PACKAGES = ("pytest", "pytest-asyncio", "pytest-timeout", "opentelemetry-sdk")
 HARNESS_PACKAGES = ("aiokafka", "confluent-kafka", "kafka-python")
 
 Version = tuple[int, int]

@@ -19,14 +19,14 @@ async def test_monitoring_a_node_and_changing_its_disks() -> None:
     with machines(1) as (machine,):
         machine.set_up()
         await write_orders(machine, b"first")
-        said = machine.run(block("Watch"))
+        said = machine.run(block("Monitor"))
         assert "No problems were found." in said
         assert "billing" in said
-        machine.run(block("Another disk", 0))
+        machine.run(block("Add or replace a disk", 0))
         async with Admin(machine.bootstrap) as admin:
             await admin.create_topic(NewTopic("later", 1))
         assert (machine.root / "mnt/disk2/minikafka/later-0").is_dir()
-        machine.run(block("Another disk", 1))
+        machine.run(block("Add or replace a disk", 1))
         shutil.rmtree(machine.root / "var/lib/minikafka/data")
         await assert_orders(machine, b"first")
 
@@ -61,6 +61,8 @@ async def test_one_node_grows_to_three_that_survive_losing_the_first(quorum: str
         for machine in (first, *others):
             machine.run(block(heading, 2))
         assert "No problems were found.\n" in first.run(block(heading, 3))
+        configs = first.run("minikafka configs describe topic __transaction_state")
+        assert re.search(r"^min\.insync\.replicas +2 ", configs, re.MULTILINE)
 
         others[0].run(block("Back up and restore", 0) + UNTIL_HEALTHY)
         await write_orders(first, b"three")
@@ -115,7 +117,7 @@ async def test_an_earlier_release_is_installed_and_upgraded() -> None:
         machine.run(block("Install", 2).replace("enable --now", "restart"))
         assert "disabled" in machine.run("minikafka doctor")
         page = (PROJECT / "docs/upgrading.md").read_text()
-        machine.run(re.findall(r"^ +(minikafka cluster features .*)", page, re.MULTILINE)[0])
+        machine.run(re.findall(r"^(minikafka cluster features .*)", page, re.MULTILINE)[0])
         await write_orders(machine, b"3")
         await assert_orders(machine, b"1", b"2", b"3")
         assert "disabled" not in machine.run("minikafka doctor")
@@ -128,11 +130,11 @@ async def test_a_node_becomes_apache_kafka_and_comes_back() -> None:
         kafka = apache.command("kafka.Kafka", [], apache.TOOL_FLAGS)
         machine.add_program("/opt/kafka/bin/kafka-server-start.sh", kafka)
         await write_orders(machine, b"ours")
-        machine.run(block("To Apache Kafka and back", 0))
+        machine.run(block("Migrate to Apache Kafka and back", 0))
         verify_unit(machine)
         assert "java" in machine.run("cat /proc/$(cat /etc/systemd/system/minikafka.pid)/comm")
         await write_orders(machine, b"theirs")
         machine.run("minikafka doctor /etc/minikafka/server.properties")
-        machine.run(block("To Apache Kafka and back", 1))
+        machine.run(block("Migrate to Apache Kafka and back", 1))
         await write_orders(machine, b"again")
         await assert_orders(machine, b"ours", b"theirs", b"again")

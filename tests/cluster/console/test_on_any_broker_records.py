@@ -86,7 +86,9 @@ def test_batch_with_too_many_headers_is_reported_and_skipped(console, topic, sha
     for order in ("", "oldest"):
         page = console.get("records", name=name, order=order)
         assert {each["offset"] for each in page["records"]} == {"0", "2"}
-        assert "at offset 1: more than 300000 records and headers" in page["missing"][0]
+        assert (
+            "at offset 1: the batch has more than 300000 records and headers" in page["missing"][0]
+        )
 
 
 def test_fault_6_search_is_bounded_and_can_be_continued(console, topic, shared_broker):

@@ -82,7 +82,7 @@ async def test_controller_serves_only_super_users_until_acls_are_loaded(stage, c
         ErrorCode.NOT_CONTROLLER,
         "The ACLs are not loaded yet.",
     )
-    assert "must be in super.users" in caplog.text
+    assert "add the principals of all controllers to super.users" in caplog.text
 
 
 @simulated("1+3", NO_SUPER_USERS, started=False)

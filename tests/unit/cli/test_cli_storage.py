@@ -224,7 +224,7 @@ def test_invalid_options_write_nothing(
 @pytest.mark.parametrize(
     ("voters", "message"),
     [
-        ("1@h:1:short", "no id of 22 characters"),
+        ("1@h:1:short", "not a valid id of 22 characters"),
         (f"1@h1:1:{DIRECTORY},1@h2:2:MvDxzVmcRsaTz33bUuRU6A", "Node id 1 was specified more"),
     ],
 )
