@@ -93,6 +93,7 @@ class LoadRecordingCheckouts(Load):
         self.checkouts.append(Path(f"/proc/{cluster.nodes[0].pid}/cwd").resolve())
 
 
+@pytest.mark.slow
 def test_load_runs_on_both_checkouts_and_appears_in_the_report(tmp_path):
     checkout = tmp_path / "older"
     checkout.mkdir()
