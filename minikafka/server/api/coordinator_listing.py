@@ -27,11 +27,12 @@ def respond_with_listing(
     list_shard: Callable[[Any], Iterable[Struct | None]],
     make_response: Callable[[EncodedArray], Message],
 ) -> Steps[None]:
-    """Collect entries from every coordinator shard and respond once the state read is committed.
+    """List the groups or transactions of all coordinator shards on this broker in one response.
 
-    `list_shard` yields the entries of one shard, and None for each entry that is filtered out. The
-    whole request fails with COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any shard is loading
-    or has moved to another broker.
+    The response is sent once the state that it reports is committed. `list_shard` yields the
+    entries of one shard, and None for each entry that is filtered out. The whole request fails with
+    COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR if any shard is loading or has moved to another
+    broker.
     """
     coordinators, listed = list(runtime.contexts()), EncodedArray()
     encode = compile_element_encoder(response_class(context.api_key), element_type, context.version)

@@ -18,12 +18,16 @@ _MAX_NAME: Final = 255
 
 
 class AuditLog:
-    """Logs each distinct denial at most once per `WINDOW_S`, as denied clients retry rapidly."""
+    """Logs authorization failures.
+
+    Clients retry rapidly after such a failure, so each distinct failure is logged at most once in
+    `WINDOW_S` seconds.
+    """
 
     __slots__ = ("_clock", "_logged", "_window_end")
 
     def __init__(self, clock: Callable[[], float]) -> None:
-        """`clock` returns the current time in seconds."""
+        """Create the audit log. `clock` is a function that returns the current time in seconds."""
         self._clock = clock
         self._logged: set[str] = set()
         self._window_end = clock() + WINDOW_S
@@ -36,10 +40,11 @@ class AuditLog:
         )
 
     def denied_before_acls_loaded(self, principal: str) -> None:
-        """Log that a principal was denied because the controller has not loaded the ACLs yet.
+        """Log that a principal was denied access because the controller has not loaded the ACLs
+        yet.
 
-        Voters that deny each other for this reason never elect a leader, so the message names the
-        fix.
+        Controllers that deny each other's requests for this reason can never elect a leader, so the
+        message tells the operator how to fix the configuration.
         """
         self._log_once(
             f"{principal!r} is denied because this controller has not loaded the ACLs yet; add the "

@@ -58,7 +58,9 @@ class AutoTopicCreationManager:
         self._inflight: dict[str, None] = {}
         self._quiet_until: dict[str, float] = {}
         self._failures: dict[str, str] = {}
-        """The error for each streams topic whose creation failed, kept until it may be retried."""
+        """The error for each internal topic of a streams group that could not be created. The error
+        is kept until the creation may be retried.
+        """
 
     def create_topics(
         self, names: Sequence[str], client_id: str | None, caller: Caller | None = None

@@ -34,7 +34,7 @@ T = TypeVar("T")
 OnResponse = Callable[[Any], None]
 """A callback that receives the response, or a `ChannelError` if the request failed."""
 ServeOwn = Callable[[Message, OnResponse], None]
-"""A function that passes a request to this broker's own handler."""
+"""A function that handles a request from this broker to itself, without using the network."""
 
 
 class BrokerChannels:

@@ -40,7 +40,10 @@ class DepartedBrokers:
         return broker_id in self._grace_periods
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Start a grace period for each broker that a metadata change has fenced."""
+        """Keep each newly fenced broker listed in Metadata responses for a grace period.
+
+        This applies only to clusters that use transactions.
+        """
         if not delta.changed_brokers:
             return
         before, self._unfenced = self._unfenced, _unfenced(image)

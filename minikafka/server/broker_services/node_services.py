@@ -98,17 +98,26 @@ class ControllerServices(NodeServices):
     """
 
     def __init__(self, quorum: RaftManager, **node_kwargs: Any) -> None:
-        """The keyword arguments are passed on to `NodeServices`."""
+        """Create the services of a controller. The keyword arguments are passed on to
+        `NodeServices`.
+        """
         super().__init__(**node_kwargs)
         self.quorum = quorum
 
     def has_caught_up(self) -> bool:
-        """Return whether the quorum has caught up. The controller listener opens before that."""
+        """Return whether this node has caught up with the metadata log.
+
+        The controller listener accepts requests even before the node has caught up.
+        """
         return self.quorum.has_caught_up()
 
 
 class TransactionManagers:
-    """Holds a broker's transaction `coordinators`, its sender of `markers` and its `verifier`."""
+    """The components of a broker that handle transactions.
+
+    `coordinators` runs the transaction coordinators, `markers` sends commit and abort markers, and
+    `verifier` checks that a partition is part of a producer's transaction.
+    """
 
     def __init__(
         self,
@@ -137,7 +146,9 @@ class BrokerServices(NodeServices):
         purgatory: Purgatory,
         **node_kwargs: Any,
     ) -> None:
-        """The remaining keyword arguments are passed on to `NodeServices`."""
+        """Create the services of a broker. Extra keyword arguments are passed on to
+        `NodeServices`.
+        """
         super().__init__(**node_kwargs)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions

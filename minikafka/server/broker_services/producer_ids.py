@@ -51,7 +51,9 @@ class ProducerIdManager:
         self._fetching = False
 
     def start(self) -> None:
-        """Request a block of ids unless one is available or already requested."""
+        """Ask the controller for a block of producer ids, unless a block is available or
+        requested.
+        """
         if not self._next:
             self._fetch()
 

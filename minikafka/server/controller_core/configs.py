@@ -189,7 +189,8 @@ def _altered(
 def _check_broker(state: ControllerState, name: str) -> None:
     """Check that `name` is empty or the id of a registered broker.
 
-    The broker has already checked which of its configs can be changed dynamically.
+    The broker that forwarded the request has already checked that the configs can be changed
+    without a restart.
     """
     if not name:
         return

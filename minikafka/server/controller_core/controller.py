@@ -32,7 +32,10 @@ if TYPE_CHECKING:
 
 
 class ClusterController:
-    """Owns the controller's state: the metadata, committed or not, and the broker sessions."""
+    """The controller's state machine, which owns the metadata and the broker sessions.
+
+    Its metadata includes changes that are not committed yet.
+    """
 
     __slots__ = ("_loader", "_periodic_tasks", "state")
 
@@ -98,7 +101,7 @@ class ClusterController:
     # -- decide -----------------------------------------------------------------------------------
 
     def decide(self, request: Message, context: ControllerRequestContext) -> Decision[Message]:
-        """Decide a request whose API is listed in `COMMANDS`.
+        """Compute the metadata records and the response for a request whose API is in `COMMANDS`.
 
         Raises `KafkaError` if the whole request is rejected.
         """
@@ -112,8 +115,9 @@ class ClusterController:
     ) -> Decision[bool]:
         """Run the next periodic task that is due.
 
-        If the response is True, call this method again immediately. `has_other_nodes` says whether
-        any other node replicates the log. `wall_ms` is used to expire delegation tokens.
+        If the response of the returned decision is True, call this method again immediately.
+        `has_other_nodes` says whether any other node replicates the log. `wall_ms` is used to
+        expire delegation tokens.
         """
         return self._periodic_tasks.decide(now_ms, wall_ms, has_other_nodes=has_other_nodes)
 

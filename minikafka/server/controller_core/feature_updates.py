@@ -38,7 +38,9 @@ if TYPE_CHECKING:
     from minikafka.server.metadata.record_types import MetadataRecord
 
 RECORDS_CHANGED: Final = (8, 11, 13, 14, 15, 17, 23, 30)
-"""The metadata.version levels that added records or fields, which a downgrade would lose."""
+"""The metadata.version levels that introduced new records or fields. A downgrade to below such a
+level would lose metadata.
+"""
 
 
 class UpgradeType(IntEnum):

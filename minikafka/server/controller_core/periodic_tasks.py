@@ -1,13 +1,14 @@
 """The background tasks of the active controller.
 
-- Fence brokers whose sessions have expired. They are fenced one at a time, because fencing a broker
-  affects the leader elections for the next broker.
-- Move leadership back to the preferred replicas every `leader.imbalance.check.interval.seconds`.
-- Every five minutes, try to elect leaders for leaderless partitions, because their topics may now
-  allow unclean elections.
-- Remove expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
-- Write a no-op record every `metadata.max.idle.interval.ms`, so that other nodes see the log
-  advance.
+- The controller fences brokers whose sessions have expired. It fences one broker at a time, because
+  fencing a broker affects the leader elections for the next broker.
+- If `auto.leader.rebalance.enable` is true, it moves leadership back to the preferred replicas
+  every `leader.imbalance.check.interval.seconds`.
+- Every five minutes, it tries to elect leaders for leaderless partitions, because their topics may
+  now allow unclean elections.
+- It removes expired delegation tokens every `delegation.token.expiry.check.interval.ms`.
+- If the cluster has other nodes and `metadata.max.idle.interval.ms` is not 0, it writes a no-op
+  record at that interval, so that those nodes see the metadata log advance.
 """
 
 from __future__ import annotations
@@ -33,7 +34,9 @@ if TYPE_CHECKING:
 
 UNCLEAN_INTERVAL_MS: Final = 300_000
 MAX_ELECTIONS_PER_DECISION: Final = 1000
-"""The maximum number of elections per decision, so that requests can run between decisions."""
+"""The maximum number of leader elections that a periodic task performs in one step. The controller
+serves requests between steps.
+"""
 
 
 class PeriodicTasks:
@@ -60,7 +63,10 @@ class PeriodicTasks:
         return min(expiry_ms, self._balance_ms, self._unclean_ms, self._tokens_ms, no_op_ms)
 
     def decide(self, now_ms: int, wall_ms: int, *, has_other_nodes: bool) -> Decision[bool]:
-        """Run the first task that is due. The response is True if more tasks may be due."""
+        """Run the first task that is due, and return its decision.
+
+        The decision's response is True if more tasks may be due.
+        """
         state = self._state
         broker = state.sessions.expired(state.image.brokers.values(), now_ms)
         if broker is not None:
@@ -105,7 +111,8 @@ def _preferred_elections(state: ControllerState) -> Iterator[PartitionChangeReco
 
 
 def _unclean_elections(state: ControllerState) -> Iterator[PartitionChangeRecord]:
-    """Yield elections for leaderless partitions, including unclean elections if a topic allows
-    them.
+    """Yield the records that elect leaders for leaderless partitions.
+
+    An election may be unclean if the partition's topic allows that.
     """
     return leader_elections(state, lambda p: p.leader == NO_LEADER, None)

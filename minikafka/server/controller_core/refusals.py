@@ -36,9 +36,9 @@ def refuse_each(
 ) -> Refusal:
     """Return a function that adds an error element to the response for each request element.
 
-    `requested` and `answered` name the list fields of the request and the response. `names` are the
-    identifying fields to copy. If `within` is given, it sets the error on the nested elements
-    instead.
+    `requested` and `answered` are the names of the list fields in the request and in the response.
+    `names` are the identifying fields to copy from each request element. If the function `within`
+    is given, it is called to set the error on the elements nested in each response element.
     """
 
     def refuse(request: Any, response: Any, error: KafkaError) -> None:
@@ -73,7 +73,10 @@ def refuse_deletions(request: Any, response: Any, error: KafkaError) -> None:
 
 
 def refuse_credentials(request: Any, response: Any, error: KafkaError) -> None:
-    """Set `error` once for each user, even if the request changes several of its credentials."""
+    """Add one result with `error` for each user in an AlterUserScramCredentials request.
+
+    A user gets a single result even if the request changes several of that user's credentials.
+    """
     result = _element_class(response, "results")
     users = dict.fromkeys(change.name for change in [*request.deletions, *request.upsertions])
     response.results = [

@@ -112,7 +112,8 @@ class ControllerState:
     def partitions_by_directory(self) -> Counter[UUID]:
         """Return the number of replicas in each log directory.
 
-        The result is cached, and the caller must increment it for each replica that it places.
+        The mapping is cached. Whenever the caller places a replica, it must increment the count of
+        that replica's directory.
         """
         if self._directory_counts is None:
             self._directory_counts = Counter(

@@ -154,9 +154,9 @@ def _new_topics(
 
 
 def _new_topic(state: ControllerState, requested: CreatableTopic) -> list[PartitionImage]:
-    """Validate a requested topic and return its partitions.
+    """Validate a topic of a CreateTopics request, and return its new partitions.
 
-    Raises `KafkaError` if it is invalid.
+    Raises `KafkaError` if the topic is invalid.
     """
     _check_name(state, requested.name)
     configs = {config.name: config.value for config in requested.configs}

@@ -36,7 +36,9 @@ Line = tuple[Any, ...]
 """A logging format string followed by its arguments."""
 
 PARTITIONS_NAMED: Final = 10
-"""The number of partitions that are logged individually per decision. The rest are summarized."""
+"""The maximum number of partition changes in one controller decision that get their own log line.
+One further line summarizes the remaining changes.
+"""
 _RESOURCES: Final = {
     TOPIC_RESOURCE: "topic",
     BROKER_RESOURCE: "broker",
@@ -44,7 +46,7 @@ _RESOURCES: Final = {
     GROUP_RESOURCE: "group",
 }
 _UNCLEAN: Final = 1
-"""The leader recovery state after an unclean election."""
+"""The value of a partition's leader recovery state that indicates an unclean election."""
 
 
 def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]:
@@ -63,7 +65,10 @@ def describe_changes(image: MetadataImage, records: Sequence[Any]) -> list[Line]
 
 
 def log_changes(lines: Sequence[Line], cause: str) -> None:
-    """Log `lines` after their records have been written, appending `cause` to each line."""
+    """Log `lines`, which describe metadata records that were just written.
+
+    `cause` says why the records were written, and is appended to each line.
+    """
     for template, *arguments in lines:
         # Each template counts as a separate kind of message for rate limiting.
         logger.info(template + "; %s", *arguments, cause)

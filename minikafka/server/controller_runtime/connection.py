@@ -39,7 +39,10 @@ class ControllerConnection:
         )
 
     async def call(self, request: Message, response: type[R], version: int) -> R:
-        """Send `request` and return the response, in the highest common version up to `version`."""
+        """Send `request` to the active controller and return the response.
+
+        The request uses the highest API version that both nodes support, but at most `version`.
+        """
         channel = await self._connected()
         return await channel.call(request, response, self._timeout_s, at_most=version)
 

@@ -34,7 +34,8 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.controller")
 
 REFUSED_AGAIN_S = 0.1
-"""The delay before confirming a refused connection, because a live broker may reopen its listener.
+"""The delay before a second connection attempt confirms that a broker refuses connections. A
+running broker may refuse connections briefly while it reopens its listener.
 """
 _REFUSALS_UNTIL_DEAD = 2
 FIRST_RETRY_S = 0.01

@@ -123,7 +123,8 @@ class NodeToControllerChannel:
 def _limit_s(request: Message) -> float:
     """Return how long to retry the request, in seconds.
 
-    A zero or negative timeout is left for the controller to handle.
+    The result is the request's timeout, but at most `RETRY_LIMIT_S`. A request without a positive
+    timeout is retried for `RETRY_LIMIT_S`.
     """
     limit_ms = timeout_ms(request) or 0
     return min(limit_ms / 1000, RETRY_LIMIT_S) if limit_ms > 0 else RETRY_LIMIT_S

@@ -45,11 +45,14 @@ _LOG = logging.getLogger("minikafka.controller")
 
 ACTIVATE_TASK = "take over as active controller"
 MAX_WAIT_S = 0.5
-"""The maximum time between checks for periodic tasks, because requests can change their schedule.
+"""The maximum time between two checks for periodic tasks that are due. A limit is needed because a
+request can change the time at which a task is due.
 """
 _MIN_WAIT_S = 0.01
 RECORDS_PER_BATCH = 10_000
-"""The maximum batch size in records. A larger decision is split unless it is atomic."""
+"""The maximum number of metadata records in one batch. A decision with more records is split into
+several batches, unless it must be atomic.
+"""
 
 
 class QuorumController:
@@ -90,7 +93,10 @@ class QuorumController:
     # -- activation and deactivation --------------------------------------------------------------
 
     def _activate(self, epoch: int) -> None:
-        """Become the active controller after the whole log is replayed, and bootstrap a new log."""
+        """Become the active controller, after the whole metadata log has been replayed.
+
+        In a new cluster, this also writes the bootstrap records.
+        """
         try:
             bootstrap = read_bootstrap(self._disk, self._storage.metadata_directory)
             self._append(
@@ -144,7 +150,10 @@ class QuorumController:
         return len(self._quorum.node.voters) > 1 or next(others, None) is not None
 
     def _try_append(self, decision: Decision[Any], cause: str) -> bool:
-        """Append the records of a background decision. Return False if it must be retried later."""
+        """Append the records of a change that the controller makes without a request.
+
+        Return False if the append must be retried later.
+        """
         try:
             if decision.records:
                 self._append(decision, cause)
@@ -215,7 +224,10 @@ class QuorumController:
         return f"The active controller appears to be node {leader_id}."
 
     def _append(self, decision: Decision[Any], cause: str) -> int:
-        """Append and log a decision's records, and return the offset the response waits for."""
+        """Append a decision's records to the metadata log, and log the changes that they make.
+
+        Return the offset that must be committed before the response is sent.
+        """
         lines = describe_changes(self._controller.image, decision.records)
         offset = self._write(decision)
         log_changes(lines, cause)

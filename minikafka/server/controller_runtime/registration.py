@@ -32,7 +32,9 @@ _TRY_AGAIN = (
     ErrorCode.KAFKA_STORAGE_ERROR,
     ErrorCode.UNSUPPORTED_VERSION,
 )
-"""Errors that can resolve later, when disk space is freed or the metadata.version is upgraded."""
+"""The errors after which a controller retries its registration. They can go away, for example when
+disk space is freed or the metadata.version is upgraded.
+"""
 
 
 async def register_controller(

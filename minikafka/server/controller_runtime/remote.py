@@ -58,7 +58,10 @@ class RemoteController:
         self._others.close()
 
     async def send(self, request: Message, version: int) -> Message:
-        """Send one of this node's own requests, in the highest common version up to `version`."""
+        """Send a request to the active controller on behalf of this node itself.
+
+        The request uses the highest API version that both nodes support, but at most `version`.
+        """
         key = ApiKey(request.api_key)
         channel = self._lifecycle if key in _LIFECYCLE else self._others
         response: Any = await channel.call(request, response_class(key), version)

@@ -30,7 +30,10 @@ if TYPE_CHECKING:
 
 
 class ControllerServer:
-    """Serves the controller listeners, even before a leader is elected or without a broker role."""
+    """Serves requests on a node's controller listeners.
+
+    The server runs even before the quorum has elected a leader, and on nodes that are not brokers.
+    """
 
     def __init__(
         self,
@@ -77,10 +80,11 @@ class ControllerServer:
 
 
 async def wait_for_leader(quorum: RaftManager) -> None:
-    """Wait briefly for a quorum leader, so that a node that the quorum rejects fails at startup.
+    """Wait briefly for the quorum to have a leader.
 
-    As in Kafka, a controller still starts if no majority is available, because operators often
-    start the voters one at a time and wait for each.
+    If the quorum rejects this node during the wait, the node fails at startup. As in Kafka, a
+    controller still starts if no majority is available, because operators often start the voters
+    one at a time and wait until each has started.
     """
     is_known = asyncio.Event()
     quorum.on_leader_change(lambda leader_id, epoch: is_known.set() if leader_id >= 0 else None)

@@ -14,7 +14,8 @@ from minikafka.protocol.types import Message
 from minikafka.server.state_machine import decision
 
 MAX_TOMBSTONES_PER_STEP: Final = 1000
-"""A shard may stop after this many tombstones for deleted topics. The runtime then calls it again.
+"""The number of tombstones after which a shard may pause while it removes the data of deleted
+topics. The runtime then calls the shard again to continue.
 """
 
 
@@ -61,7 +62,9 @@ class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
     def __init__(self) -> None:
         super().__init__([], [])
         self.producer: tuple[int, int] | None = None
-        """The producer id and epoch, if the records belong to a transaction."""
+        """The producer id and epoch of the transaction that the records belong to, if there is
+        one.
+        """
         self.log_lines: tuple[tuple[str, tuple[object, ...]], ...] = ()
 
     @property

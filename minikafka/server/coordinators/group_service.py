@@ -1,4 +1,6 @@
-"""Sets up a broker's group coordinators, one per led partition of `__consumer_offsets`."""
+"""Sets up a broker's group coordinators, one per partition of `__consumer_offsets` that it
+leads.
+"""
 
 from __future__ import annotations
 

@@ -56,7 +56,12 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
 
 class _Pruning:
-    """A `Waiter` that advances a log's start offset once the newer snapshots are committed."""
+    """A `Waiter` that deletes obsolete records from one partition of `__share_group_state`.
+
+    It receives the first offset that is still needed, and advances the log start offset to that
+    offset. The offset is delivered only after the records that replace the obsolete ones are
+    committed.
+    """
 
     def __init__(self, replica: Any, broker: BrokerParts) -> None:
         self._replica = replica

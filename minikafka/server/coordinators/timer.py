@@ -42,7 +42,7 @@ class CoordinatorTimer:
         return self._due.get(key)
 
     def take(self, key: Key, now_ms: int) -> bool:
-        """Remove the deadline of `key` if it has passed, and return whether it had."""
+        """Remove the deadline of `key` if it has passed, and return whether it was removed."""
         due_ms = self._due.get(key)
         if due_ms is None or due_ms > now_ms:
             return False

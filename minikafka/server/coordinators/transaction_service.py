@@ -1,4 +1,8 @@
-"""Sets up a broker's transaction coordinators, one per led partition of `__transaction_state`."""
+"""Sets up a transaction coordinator for each partition of `__transaction_state` that a broker
+leads.
+- No shard is loaded until `start`.
++ `start` loads their shards.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ def transaction_coordinators(
     new_producer_id: Callable[[], int],
     markers: Callable[[], Waiter],
 ) -> CoordinatorRuntime[TransactionCoordinatorShard]:
-    """Create the runtime of the transaction coordinators. No shard is loaded until `start`.
+    """Create the runtime of the transaction coordinators. No shard is loaded until it is started.
 
     `new_producer_id` and the result of `markers` are passed to each shard's `TransactionRules`.
     """

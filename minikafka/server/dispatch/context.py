@@ -106,7 +106,9 @@ class NodeContext:
         return f"{self.principal} from {self.client_host}, client {self.client_id}"
 
     async def ask_controller(self, request: Message) -> Message:
-        """Send a request to the active controller for the client and return the response."""
+        """Send a request to the active controller on the client's behalf, and return the
+        response.
+        """
         return await self.services.controller.handle(
             request, self.version, self.client_id, self.caller
         )
@@ -129,12 +131,15 @@ class ControllerContext(NodeContext):
 
 
 class ForwardedContext(ControllerContext):
-    """The context of a request in an Envelope, which has the original client's identity."""
+    """The context of a request that a broker has forwarded in an Envelope request.
+
+    The context has the identity of the original client, not that of the broker.
+    """
 
     __slots__ = ("_caller",)
 
     def __init__(self, caller: Caller, *context_args: Any) -> None:
-        """The arguments after `caller` are passed on to `NodeContext`."""
+        """Create the context. The arguments after `caller` are passed on to `NodeContext`."""
         super().__init__(*context_args)
         self._caller = caller
 

@@ -81,7 +81,10 @@ class CombinedResponse(PendingResponse):
             self.answer(combine([]))
 
     def part(self, index: int, refuse: Callable[[KafkaError], Any]) -> PartialResponse:
-        """Return the `Waiter` for part `index`. `refuse` converts an error into that part."""
+        """Return the `Waiter` that receives part `index` of the response.
+
+        If that part fails, the function `refuse` builds the part from the error.
+        """
         return PartialResponse(self, index, refuse)
 
     def add(self, index: int, part: object) -> None:

@@ -29,7 +29,9 @@ ServicesT = TypeVar("ServicesT", bound=BrokerServices | ControllerServices)
 ContextT = TypeVar("ContextT", bound=NodeContext)
 
 Interceptor = Callable[[Api, RequestContext, Message], None]
-"""A broker's hook that answers each decoded request or passes it to `Dispatcher.handle`."""
+"""A function that intercepts a broker's decoded requests. It either answers a request itself or
+passes the request to `Dispatcher.handle`.
+"""
 
 
 class Dispatcher(Generic[ServicesT, ContextT]):
@@ -62,7 +64,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
-        """`modules` maps each served API to the module that contains its handler."""
+        """Create the dispatcher. `modules` maps each served API to the module of its handler."""
         is_controller = isinstance(services, ControllerServices)
         self.services = cast("ServicesT", services)
         self.interceptor: Callable[[Api, ContextT, Message], None] | None = None

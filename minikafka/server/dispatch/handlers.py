@@ -47,7 +47,9 @@ on controller listeners, or a `NodeContext` if it serves both.
 """
 Refusal = Callable[[Any, Any, KafkaError], Message | None]
 Codec = tuple[Decode[Message], Encode, int, int]
-"""The request decoder, the response encoder, and the request and response header versions."""
+"""The codec of one API version: a tuple of the request decoder, the response encoder, the request
+header version and the response header version.
+"""
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
 
@@ -57,8 +59,8 @@ _NAMED_BY: Final[dict[ResourceType, Callable[[Any], str]]] = {
     ResourceType.GROUP: attrgetter("group_id"),
     ResourceType.TRANSACTIONAL_ID: attrgetter("transactional_id"),
 }
-"""For each resource type that can apply to a whole request, a function that returns the resource
-name from the request.
+"""Maps a resource type to a function that extracts the resource's name from a request. It covers
+the resource types on which a whole request can be authorized.
 """
 
 
@@ -143,7 +145,10 @@ def per_item_in_steps(
 def error_response(
     context: NodeContext, request: Message | None, refusal: Refusal, error: Exception
 ) -> Message | None:
-    """Build the response to a request whose handler raised `error`, or None if it gets none."""
+    """Build the response to a request whose handler raised `error`.
+
+    Return None if the request gets no response.
+    """
     if not isinstance(error, KafkaError):
         logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
         error = KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)

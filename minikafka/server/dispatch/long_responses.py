@@ -14,13 +14,16 @@ from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import Refusal, error_response, respond
 
 _MAX_STRUCTS_PER_STEP: Final = 2000
-"""The number of structs that can be encoded in one or two milliseconds."""
+"""The maximum number of structs to encode in one step, which takes one or two milliseconds."""
 
 
 def respond_in_slices(
     context: NodeContext, request: Message, work: Steps[Message | None], refusal: Refusal
 ) -> None:
-    """Run `work` in time slices and send the response that it returns, unless that is None."""
+    """Run the generator `work` in time slices, and send the response that it returns.
+
+    Nothing is sent if the generator returns None.
+    """
     run_in_slices(_respond(context, request, work, refusal))
 
 
@@ -50,7 +53,10 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
 
 
 def _count(struct: Struct) -> int:
-    """Count the unencoded structs nested in `struct`, stopping early once there are too many."""
+    """Count the structs nested in `struct` that are not encoded yet.
+
+    Counting stops early once the count exceeds `_MAX_STRUCTS_PER_STEP`.
+    """
     count = 0
     for _, element_type, elements in _unencoded_arrays(struct):
         count += len(elements)

@@ -8,7 +8,9 @@ from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.primitives import uvarint
 
 FIXED_BYTES = 10
-"""The size of the API key, version, correlation id and client id length."""
+"""The combined size in bytes of a request header's API key, version, correlation id and client id
+length.
+"""
 unpack_fixed = Struct(">hhih").unpack_from
 
 

@@ -37,7 +37,9 @@ _SIZE_PREFIX_BYTES: Final = 4
 _BROKERS_ADD_PARTITIONS_SINCE: Final = 4
 _PERCENT_PER_NS: Final = 100 / 1e9
 _CHECK_INTERVAL_S: Final = 60.0
-"""The interval at which muted connections are checked, so that closed ones are released."""
+"""The interval at which the throttler checks its muted connections, so that it can forget
+connections that have closed.
+"""
 
 
 class Throttler:
@@ -88,7 +90,10 @@ class Throttler:
             request_time[0].record(took_ns * _PERCENT_PER_NS, now_ms)
 
     def mute(self, connection: ClientConnection, throttle_time_ms: int) -> int:
-        """Mute a connection for at least `throttle_time_ms` and return its remaining time in ms."""
+        """Stop reading from a connection for at least `throttle_time_ms`.
+
+        Return the number of milliseconds for which the connection will stay muted.
+        """
         now = self._loop.time()
         until = self._muted_until.get(connection, now)
         if throttle_time_ms > 0 and not connection.closed:
@@ -151,17 +156,20 @@ class MeteredContext(RequestContext):
         return meters.of(quotas, self.principal.name, self.client_id or "", self.now_ms())
 
     def fetch_max_bytes(self, asked_bytes: int) -> int:
-        """Limit a fetch's size to the quota of an idle client, so that the fetch can succeed."""
+        """Limit the size of a fetch to what the client's quota allows after an idle period.
+
+        A larger fetch would always exceed the quota.
+        """
         fetched = self._throttler.fetched
         if (found := self.meter(fetched)) is None:
             return asked_bytes
         return int(min(asked_bytes, found[1] * fetched.window.least_ms / 1000))
 
     def may_send(self, size_bytes: int) -> bool:
-        """Return whether fetched records may be sent, and charge them to the quota if so.
+        """Return whether fetched records may be sent, and if so charge them to the client's quota.
 
-        A client that would exceed its quota is throttled. Unlike Kafka, the broker sends an idle
-        client a batch that exceeds the quota on its own.
+        A client that would exceed its quota is throttled. Unlike Kafka, the broker still sends the
+        records to a client without recent usage, even if those records alone exceed the quota.
         """
         if not size_bytes or (found := self.meter(self._throttler.fetched)) is None:
             return True
@@ -174,7 +182,11 @@ class MeteredContext(RequestContext):
         return True
 
     def charge_fetched(self, size_bytes: int) -> None:
-        """Charge acquired share records, which must be sent, and then throttle if necessary."""
+        """Charge the records of a share fetch to the client's quota, and throttle the client if
+        needed.
+
+        The member has already acquired the records, so they are sent even if they exceed the quota.
+        """
         if size_bytes and (found := self.meter(self._throttler.fetched)) is not None:
             (rate, limit), now_ms = found, self.now_ms()
             rate.record(size_bytes, now_ms)
@@ -192,7 +204,10 @@ class MeteredContext(RequestContext):
 
 
 def _is_exempt(context: RequestContext, request: Any) -> bool:
-    """Return whether a request is between brokers or is ApiVersions before authentication."""
+    """Return whether a request is exempt from quotas.
+
+    Requests between brokers are exempt, and so is an ApiVersions request before authentication.
+    """
     if context.api_key == ApiKey.API_VERSIONS:
         connection = context.exchange.connection
         return connection.security.sasl is not None and connection.principal == ANONYMOUS
@@ -200,7 +215,10 @@ def _is_exempt(context: RequestContext, request: Any) -> bool:
 
 
 def _is_between_brokers(context: RequestContext, request: Any) -> bool:
-    """Return whether a request looks like one from a broker. The caller must authorize it."""
+    """Return whether a request appears to come from another broker.
+
+    The caller must still check that the sender has a broker's permissions.
+    """
     key = context.api_key
     if key == ApiKey.FETCH:
         state = request.replica_state

@@ -17,9 +17,9 @@ class MetadataDelta:
     """The changes that a series of replayed records made to a metadata image.
 
     A topic that was created and then deleted does not appear at all. A topic that was deleted and
-    then recreated appears in both `created_topics` and `deleted_topics`, where it has its old
-    image. `changed_partitions` contains only partitions that still exist, including those of new
-    topics.
+    then recreated appears in both `created_topics` and `deleted_topics`, and `deleted_topics` holds
+    its state before the deletion. `changed_partitions` contains only partitions that still exist,
+    including those of new topics.
     """
 
     __slots__ = (

@@ -6,11 +6,11 @@ from collections.abc import Collection
 from uuid import UUID
 
 UNASSIGNED = UUID(int=0)
-"""The broker has not yet reported which directory holds the replica."""
+"""The directory id of a replica whose broker has not yet reported which directory holds it."""
 LOST = UUID(int=1)
-"""None of the broker's directories contains a log for the replica."""
+"""The directory id of a replica whose log is in none of its broker's directories."""
 MIGRATING = UUID(int=2)
-"""The replica was created before the metadata recorded directories."""
+"""The directory id of a replica that was created before the metadata recorded log directories."""
 
 RESERVED_COUNT = 100
 

@@ -43,14 +43,18 @@ BOOTSTRAP_LEVELS: Final[tuple[tuple[str, int], ...]] = tuple(
         TRANSACTION_VERSION,
     )
 )
-"""The (name, level) pairs that formatting finalizes, in the order of Kafka's format tool.
+"""The (feature name, level) pairs that a newly formatted cluster starts with, in the order of
+Kafka's format tool.
 
 kraft.version is not included, because it is stored in a control record.
 """
 
 
 def available_upgrades(finalized: Mapping[str, int]) -> dict[str, int]:
-    """Return the default levels of a new cluster where they exceed the `finalized` levels."""
+    """Return the features whose level in `finalized` is lower than it would be in a new cluster.
+
+    The result maps each of these features to its level in a new cluster.
+    """
     return {name: level for name, level in BOOTSTRAP_LEVELS if finalized.get(name, 0) < level}
 
 

@@ -82,8 +82,10 @@ class MetadataLoader:
     def skip_control_batch(
         self, *, last_offset: int, epoch: int, wall_ms: int, kraft_version: int | None = None
     ) -> None:
-        """Advance the image past a control batch, and apply `kraft_version` if the batch changed
-        it.
+        """Advance the image's offset past a batch of Raft control records.
+
+        If the batch changed the kraft.version, `kraft_version` is stored in the image as the new
+        level.
         """
         image = self.image
         if kraft_version:

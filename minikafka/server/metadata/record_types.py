@@ -35,7 +35,8 @@ REGISTER_CONTROLLER = 27
 CLEAR_ELR = 28
 
 LEADER_UNCHANGED = -2
-"""The value of PartitionChangeRecord.Leader that keeps the leader. Other values start a new epoch.
+"""The value of `PartitionChangeRecord.Leader` that leaves the partition's leader unchanged. Any
+other value starts a new leader epoch.
 """
 
 RECOVERY_STATE_UNCHANGED = -1

@@ -18,15 +18,15 @@ if TYPE_CHECKING:
 # These are the metadata.version levels at which the record formats changed.
 FEATURE_3_4_IV0: Final = 8
 FEATURE_3_6_IV1: Final = 13
-"""The first level that supports metadata transactions (KIP-868)."""
+"""The first metadata.version that supports metadata transactions (KIP-868)."""
 FEATURE_3_7_IV0: Final = 15
-"""The first level that supports RegisterControllerRecord (KIP-919)."""
+"""The first metadata.version that supports RegisterControllerRecord (KIP-919)."""
 FEATURE_3_7_IV2: Final = 17
-"""The first level that records the log directory of each replica (KIP-858)."""
+"""The first metadata.version that records the log directory of each replica (KIP-858)."""
 FEATURE_4_0_IV1: Final = 23
-"""The first level that supports eligible leader replicas (KIP-966)."""
+"""The first metadata.version that supports eligible leader replicas (KIP-966)."""
 FEATURE_4_3_IV0: Final = 30
-"""The first level that supports cordoned log directories (KIP-1066)."""
+"""The first metadata.version that supports cordoned log directories (KIP-1066)."""
 
 _VERSIONS: Final[dict[int, tuple[tuple[int, int], ...]]] = {
     # Each record type maps to (minimum metadata.version, record version) pairs, newest first. Types

@@ -268,7 +268,9 @@ def _remove_access_control_entry(
 
 
 def _nothing(image: MetadataImage, record: MetadataRecord) -> None:
-    """Ignore a NoOp record or a ZooKeeper migration record, which Kafka 4 no longer uses."""
+    """Ignore a record that has no effect: a no-op record or an obsolete ZooKeeper migration
+    record.
+    """
 
 
 def _remove_user_scram_credential(

@@ -14,7 +14,9 @@ _CLIENT_ID_MAX: Final = 256
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
 QuotaGroup = tuple[str | None, str | None]
-"""The (user, client id) of the clients that share a quota. None matches any value."""
+"""The (user, client id) pair that identifies the clients that share a quota. None in either
+position matches any value.
+"""
 
 
 class Quota(NamedTuple):

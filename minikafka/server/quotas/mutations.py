@@ -11,14 +11,16 @@ STRICT_SINCE: Final[dict[int, int]] = {
     ApiKey.DELETE_TOPICS: 5,
     ApiKey.CREATE_PARTITIONS: 3,
 }
-"""Maps each API with a mutation quota to its first version with `THROTTLING_QUOTA_EXCEEDED`."""
+"""Maps each API that has a mutation quota to the first version of that API that can return
+`THROTTLING_QUOTA_EXCEEDED`.
+"""
 
 
 class MutationQuota:
-    """The mutation quota for one request.
+    """Applies a client's quota for creating and deleting partitions to one request.
 
-    A strict quota rejects changes while the token bucket is overdrawn. A non-strict quota accepts
-    them and only throttles the client.
+    A strict quota rejects changes while the client's token bucket is overdrawn. A non-strict quota
+    accepts the changes and only throttles the client.
     """
 
     __slots__ = ("_bucket", "_is_strict", "_limit", "_must_wait", "_now_ms")
@@ -31,7 +33,8 @@ class MutationQuota:
         self._must_wait = False
 
     def charge(self, partition_count: int) -> None:
-        """Charge the partitions of one topic that is about to be changed.
+        """Charge the client's quota for the partitions of one topic that are being created or
+        deleted.
 
         Raises `THROTTLING_QUOTA_EXCEEDED` if the quota is strict and already exceeded.
         """
@@ -46,6 +49,6 @@ class MutationQuota:
     def throttle_time_ms(self, now_ms: int) -> int:
         """Return the throttle time for the response.
 
-        A strict quota throttles only if it rejected.
+        With a strict quota, the time is 0 unless the quota has rejected a change in this request.
         """
         return self._bucket.throttle_time_ms(self._limit, now_ms) if self._must_wait else 0

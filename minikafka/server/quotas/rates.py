@@ -19,7 +19,9 @@ class Window(NamedTuple):
 
     @property
     def least_ms(self) -> int:
-        """The window's duration without the current sample, which limits the size of a burst."""
+        """The duration of the window without its current sample. This duration limits how large a
+        client's burst can be.
+        """
         return self.whole_ms - self.sample_ms
 
 
@@ -66,7 +68,9 @@ class Rate:
 
 
 class TokenBucket:
-    """A token bucket that holds one window's worth of quota and can be overdrawn."""
+    """A token bucket whose capacity is the quota for one time window. Its balance can be
+    negative.
+    """
 
     __slots__ = ("_limit", "_spent", "_spent_at_ms", "_window")
 

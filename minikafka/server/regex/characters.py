@@ -10,8 +10,8 @@ _ASCII_ONLY = {
     "s": ("\t\n", "\f\r", "  "),
     "w": ("09", "AZ", "__", "az"),
 }
-"""Perl's character classes, which RE2 limits to ASCII. Each string is a range's first and last
-character.
+"""Perl's character classes, which RE2 limits to ASCII. Each two-character string holds the first
+and the last character of a range.
 """
 _POSIX = {
     "alnum": ("09", "AZ", "az"),

@@ -2,8 +2,9 @@
 
 
 class PatternError(ValueError):
-    """A pattern is not valid RE2 syntax. The message uses RE2's wording and quotes the invalid
-    part.
+    """Raised when a pattern is not valid RE2 syntax.
+
+    The message uses RE2's wording and quotes the invalid part of the pattern.
     """
 
     def __init__(self, reason: str, where: str = "") -> None:

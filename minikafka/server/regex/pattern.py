@@ -25,7 +25,9 @@ from minikafka.server.regex.syntax import parse
 PROGRAM_MAX = 2_500
 """The maximum number of instructions in a pattern, which bounds the work for each character."""
 CACHED_INSTRUCTIONS_MAX = 1 << 18
-"""The total number of instructions in cached states at which the cache is cleared."""
+"""The size limit of a pattern's cache of automaton states, counted in instructions. The cache is
+cleared when it exceeds this limit.
+"""
 _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz")
 
 
@@ -88,11 +90,10 @@ class Pattern:
     def _compute_step(
         self, state: frozenset[int], assertion: Assertion, character: str
     ) -> tuple[frozenset[int], int]:
-        """Compute and cache the state after `character`. Return it with the number of visited
-        instructions.
+        """Compute and cache the automaton's state after it has read `character`.
 
-        At the end of the text `character` is "", and a non-empty state means that the text has
-        matched.
+        Return that state and the number of instructions that were visited. At the end of the text,
+        `character` is "", and a non-empty state means that the text has matched.
         """
         program, pending, seen = self._program, list(state), set(state)
         following: set[int] = set()
@@ -135,8 +136,9 @@ class _Compiler:
         return len(self.program) - 1
 
     def _add(self, node: Node, after: int) -> int:
-        """Emit instructions for `node` that continue at `after`, and return the index of the first
-        one.
+        """Emit the instructions that match `node` and then continue at the instruction `after`.
+
+        Return the index of the instruction at which matching `node` starts.
         """
         match node:
             case Character(characters):
@@ -168,8 +170,9 @@ class _Compiler:
 
 
 def _assertions_between(before: str, after: str) -> Assertion:
-    """Return the zero-width conditions between two characters. "" represents the start or end of
-    the text.
+    """Return the zero-width conditions, such as a word boundary, that hold between two characters.
+
+    An empty string stands for the start or the end of the text.
     """
     is_boundary = (before in _WORD) != (after in _WORD)
     assertion = Assertion.WORD_BOUNDARY if is_boundary else Assertion.NO_WORD_BOUNDARY

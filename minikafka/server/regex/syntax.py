@@ -51,7 +51,11 @@ _ASSERTIONS = {
 
 
 class _Group:
-    """A group that is being parsed, with its completed alternatives and the current one."""
+    """A parenthesized group that is being parsed.
+
+    It holds the alternatives that have been parsed so far, and the alternative that is being
+    parsed.
+    """
 
     __slots__ = ("branches", "flags_outside", "sequence")
 

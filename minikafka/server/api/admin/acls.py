@@ -95,7 +95,9 @@ def _check_filter(wanted: AclFilter) -> None:
 
 
 def _check_known(resource_type: int, pattern_type: int, operation: int, permission: int) -> None:
-    """Raise `ProtocolError` if any of the arguments is not a known value of its ACL enum."""
+    """Raise `ProtocolError` if a resource type, pattern type, operation or permission is
+    unknown.
+    """
     if not (
         resource_type in _RESOURCE_TYPES
         and pattern_type in _PATTERN_TYPES

@@ -34,7 +34,7 @@ from minikafka.server.security.authorizer.permissions import ALTER_CONFIGS, Perm
 from minikafka.server.settings.alter import Alteration, Operation
 
 Outcome = tuple[int, str | None]
-"""The error code and error message for one resource."""
+"""The error code and error message that result from changing the configs of one resource."""
 Result = TypeVar("Result")
 
 _FORWARDED_RESOURCES = (TOPIC_RESOURCE, BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE)
@@ -138,7 +138,7 @@ def _check(
     *,
     with_loggers: bool,
 ) -> None:
-    """Validate one resource before it is forwarded, and raise `KafkaError` if it is invalid."""
+    """Validate the config changes for one resource. Raises `KafkaError` if they are invalid."""
     if _key(resource) in repeated:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
     nulls = [

@@ -32,7 +32,7 @@ _TYPES: Final = (*_USER_TYPES, "ip")
 def refuse_description(
     context: RequestContext, request: DescribeClientQuotasRequest, error: KafkaError
 ) -> DescribeClientQuotasResponse:
-    """Build an error response whose list of entries is null."""
+    """Build a DescribeClientQuotas error response, whose list of entries is null."""
     return DescribeClientQuotasResponse(
         error_code=int(error.code), error_message=error.message, entries=None
     )

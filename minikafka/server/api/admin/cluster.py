@@ -23,7 +23,7 @@ from minikafka.server.security.authorizer.permissions import Permission
 def describe_cluster(
     context: RequestContext, request: DescribeClusterRequest
 ) -> DescribeClusterResponse:
-    """Return the cluster id and the brokers that have the client's listener.
+    """Return the cluster id and the brokers that offer the listener to which the client connected.
 
     Any client may call this API. Only the authorized operations field requires a permission. Raises
     MISMATCHED_ENDPOINT_TYPE if the request is for controllers and UNSUPPORTED_ENDPOINT_TYPE if the

@@ -34,7 +34,10 @@ if TYPE_CHECKING:
 def refuse_creation(
     context: NodeContext, request: CreateDelegationTokenRequest, error: KafkaError
 ) -> Message:
-    """Build an error response that includes the owner and requester, as Kafka's clients expect."""
+    """Build a CreateDelegationToken error response.
+
+    The response names the token's owner and requester, because Kafka's clients expect both.
+    """
     requester = context.principal
     response = creation_response(owner_of(request, requester), requester, context.version)
     response.error_code = int(error.code)

@@ -39,10 +39,10 @@ def validate_broker_config_change(
 ) -> None:
     """Check that a running broker can apply the config changes.
 
-    If `is_incremental` is true, the changes are incremental and are validated together with the
-    existing dynamic configs. Raises INVALID_REQUEST if a value is invalid, needs a restart or
-    differs too much from the current value. Raises INVALID_CONFIG for an APPEND to a setting that
-    is not a list.
+    If `is_incremental` is true, the changes are validated together with the existing dynamic
+    configs. Raises INVALID_REQUEST if a value is invalid, if a setting cannot change without a
+    restart, or if a thread count differs too much from its current value. Raises INVALID_CONFIG for
+    an APPEND to a setting that is not a list.
     """
     services = context.services
     if name != ALL_BROKERS and resource_id(name, "Node") != services.node_id:

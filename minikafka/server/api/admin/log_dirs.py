@@ -118,7 +118,10 @@ def _describe(
 
 
 def _offset_lag(context: RequestContext, topic: str, index: int) -> int:
-    """Return how many offsets the log end is behind the high watermark, which is 0 on a leader."""
+    """Return the number of offsets by which a replica's log end is behind the high watermark.
+
+    The result is 0 on the partition's leader.
+    """
     try:
         partition = context.services.replicas.partition(topic, index)
     except KafkaError:
@@ -183,7 +186,7 @@ def alter_replica_log_dirs(
 def _moved(
     request: AlterReplicaLogDirsRequest, move: Callable[[str, str, int], int]
 ) -> AlterReplicaLogDirsResponse:
-    """Call `move` once for each replica and build the response from the error codes.
+    """Call `move` for each replica in the request, and build a response from its error codes.
 
     If the request lists a replica under several directories, the last directory is used.
     """

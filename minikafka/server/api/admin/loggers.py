@@ -87,7 +87,10 @@ def _logger(name: str) -> logging.Logger:
 
 
 def _level_name(logger: logging.Logger) -> str:
-    """Return Kafka's name for the logger's effective level, rounded to the more verbose level."""
+    """Return Kafka's name for the logger's effective level.
+
+    A level that lies between two of Kafka's levels gets the name of the more verbose one.
+    """
     effective = logger.getEffectiveLevel()
     name = "TRACE"
     for candidate, level in _LEVELS.items():

@@ -35,7 +35,9 @@ logger = logging.getLogger("minikafka.changes")
 _NO_OFFSET = -1
 
 Wait = tuple[Partition, int, DeleteRecordsPartitionResult]
-"""A partition, the log start offset that its replicas must reach, and its response entry."""
+"""A tuple of a partition, the log start offset that its replicas must reach, and the partition's
+entry in the DeleteRecords response.
+"""
 
 
 def refuse_deletion(
@@ -153,7 +155,7 @@ class PendingDeletion:
         self.waits = waits
 
     def park(self) -> None:
-        """Put the request into the purgatory until all partitions are done or the request times
+        """Make the request wait until the deletion is replicated for all partitions or times
         out.
         """
         for partition, _, _ in self.waits:
@@ -162,7 +164,9 @@ class PendingDeletion:
         self.context.exchange.when_closed(self._leave)
 
     def is_complete(self) -> bool:
-        """Update the results of the pending partitions and return whether all of them are done."""
+        """Update the result of each pending partition, and return whether none is pending any
+        more.
+        """
         pending_waits = []
         for wait in self.waits:
             partition, required_offset, done = wait
@@ -179,8 +183,9 @@ class PendingDeletion:
         return not pending_waits
 
     def try_complete(self) -> None:
-        """Send the response if all partitions are done. Called when a follower or the leader
-        changes.
+        """Send the DeleteRecords response if no partition is pending any more.
+
+        This method is called when the state of a follower or the leadership of a partition changes.
         """
         if self.is_complete():
             self._leave()

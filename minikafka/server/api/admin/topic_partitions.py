@@ -88,7 +88,10 @@ class _Page:
         self.response = DescribeTopicPartitionsResponse()
 
     def add(self, name: str, topic: TopicImage | None, first: int) -> bool:
-        """Add a topic's partitions, starting at index `first`. Return False if some did not fit."""
+        """Add a topic's partitions to the response, starting at partition index `first`.
+
+        Return False if the response reached its partition limit before all of them were added.
+        """
         if self.remaining == 0:
             self._continue_at(name, first)
             return False
@@ -119,7 +122,9 @@ class _Page:
     def _partition(
         self, index: int, partition: PartitionImage
     ) -> DescribeTopicPartitionsResponsePartition:
-        """Describe one partition. Unlike Metadata, this API allows a missing leader."""
+        """Describe one partition. Unlike in a Metadata response, a missing leader is not an
+        error.
+        """
         return DescribeTopicPartitionsResponsePartition(
             partition_index=index,
             leader_id=self.view.leader(partition),

@@ -74,8 +74,8 @@ def _entry(key: int, lowest: int, highest: int) -> ApiVersion:
 def _supported(version: int) -> list[SupportedFeatureKey]:
     """List the features that this node supports.
 
-    Before v4, clients treat a minimum level of 0 as an error, so such features are omitted for
-    them.
+    Clients that use ApiVersions before v4 treat a minimum level of 0 as an error, so they do not
+    receive the features that have this minimum.
     """
     return [
         SupportedFeatureKey(name=name, min_version=lowest, max_version=highest)

@@ -25,5 +25,8 @@ from minikafka.server.security.authorizer.permissions import Permission
     needs=[Permission.CLUSTER_ACTION],
 )
 async def serve_raft_request(context: ControllerContext, request: Message) -> Message:
-    """Pass the request to this node's Raft replica, which may hold a Fetch for new data."""
+    """Pass a Raft request to this node's Raft replica.
+
+    The replica may delay its response to a Fetch request until it has new records.
+    """
     return await context.services.quorum.serve(request, context.version)

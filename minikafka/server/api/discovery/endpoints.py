@@ -22,7 +22,10 @@ _MAPPED_IPV4 = "::ffff:"
 
 
 def endpoint_for(context: RequestContext, broker: BrokerImage) -> Address | None:
-    """Return the address of `broker` on the client's listener, or None if it has none."""
+    """Return the address of `broker` for the listener to which the client connected.
+
+    Return None if the broker has no listener of that name.
+    """
     if broker.broker_id == context.services.node_id and _names_no_host(context):
         return _without_ipv4_mapping(context.local_address)
     endpoint = broker.endpoint(context.listener)

@@ -39,7 +39,7 @@ _KEY_TYPES = frozenset(KeyType)
 _SEVERAL_KEYS_SINCE = 4
 _SHARE_SINCE = 6
 _OK_MESSAGE = "NONE"
-"""The error message that versions 1 to 3 contain on success."""
+"""The text in the error message field of a successful FindCoordinator v1-3 response."""
 
 
 def refuse(

@@ -45,7 +45,10 @@ class ListenerView:
         ]
 
     def fingerprint(self) -> tuple[object, ...]:
-        """Return a cache key that is equal for views that describe every partition identically."""
+        """Return a cache key for this view of the brokers.
+
+        Two views that have the same key describe every partition in the same way.
+        """
         return tuple(
             (broker_id, broker_id in self.addresses, broker.fenced, *broker.log_dirs)
             for broker_id, broker in self.brokers.items()

@@ -123,9 +123,10 @@ def _response(
 
 
 def _topics(context: RequestContext, request: MetadataRequest) -> _Answers:
-    """Look up the requested topics and return the image or an error entry for each.
+    """Look up the requested topics, and return a `TopicImage` or an error entry for each topic.
 
-    The order is: unknown ids, known topics in request order, other errors, unauthorized topics.
+    Unknown topic ids come first, then existing topics in request order, then topics with other
+    errors, and finally topics that the client may not describe.
     """
     image, caller = context.services.image, context.caller
     asked = request.topics
@@ -168,7 +169,11 @@ def _by_id(
 def _by_name(
     image: MetadataImage, caller: Caller, name: str, creates: bool
 ) -> TopicImage | MetadataResponseTopic:
-    """Return the topic's image, or an error entry if it is unauthorized, illegal or unknown."""
+    """Return the metadata of the named topic.
+
+    Return an error entry instead if the client may not describe the topic, the name is illegal, or
+    the topic does not exist.
+    """
     topic = image.topics.get(name)
     denial = caller.denial(Permission.DESCRIBE_TOPIC, name)
     if not denial and topic is None and creates and not caller.may(Permission.CREATE_IN_CLUSTER):

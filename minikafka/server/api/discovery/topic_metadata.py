@@ -31,18 +31,23 @@ _VERSION_OF_LISTENER_ERRORS = 6
 _VERSION_OF_TAGS = 9
 _HIDDEN_TOPIC_ERRORS = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 _WORK_PER_STEP = 2000
-"""The work units to spend before yielding (about 1 ms). One unit is one reused partition."""
+"""The amount of encoding work after which other requests may run, which takes about 1 ms.
+
+One unit of work is the cost of reusing the encoded bytes of one partition.
+"""
 _WORK_OF_FINDING = 2
 _WORK_OF_ENCODING = 20
 _layout_of = lru_cache(Struct)
 _INDEX = slice(2, 6)
-"""The position of the partition index in an encoded partition, which is the same in all versions.
-"""
+"""The bytes of an encoded partition that hold its index. They are the same in all API versions."""
 _MAX_VARIANTS = 8
 
 
 class _PartitionTemplate(NamedTuple):
-    """A template that encodes partitions equal to `partition` with `pack(before, index, after)`."""
+    """The encoded bytes of `partition`, split into the parts before and after the partition index.
+
+    `pack(before, index, after)` encodes another partition that differs only in its index.
+    """
 
     partition: PartitionImage
     pack: Callable[[bytes, int, bytes], bytes]

@@ -58,7 +58,10 @@ class _PendingResubscription(PendingResponse):
 
 
 def _resubscribes(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Return whether a heartbeat changes the subscription and is not a full request."""
+    """Return whether a heartbeat carries a changed subscription.
+
+    A full heartbeat, which repeats all fields including the rebalance timeout, does not count.
+    """
     return request.rebalance_timeout_ms == -1 and (
         request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     )

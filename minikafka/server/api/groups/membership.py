@@ -36,7 +36,7 @@ def refuse_join(
 
 
 class PendingJoin(PendingResponse):
-    """A pending JoinGroup response that replaces a null protocol name with "" before v7."""
+    """A pending JoinGroup response. Before v7, a null protocol name is sent as an empty string."""
 
     __slots__ = ()
 
@@ -89,7 +89,7 @@ def heartbeat(context: RequestContext, request: HeartbeatRequest) -> None:
 
 @handles(ApiKey.LEAVE_GROUP, needs=[Permission.READ_GROUP])
 def leave_group(context: RequestContext, request: LeaveGroupRequest) -> None:
-    """Remove members from a group, at their own request or at an administrator's."""
+    """Remove members from a group. The members themselves or an administrator send this request."""
     require_group_id(request.group_id)
     pending = PendingResponse(context, request, refuse_with_error_code)
     version = context.version

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def require_protocol(context: RequestContext, protocol: str, feature: str) -> None:
-    """Raise UNSUPPORTED_VERSION unless the cluster feature and group protocol are enabled."""
+    """Raise UNSUPPORTED_VERSION unless `feature` and the group protocol `protocol` are enabled."""
     services = context.services
     require_feature(services.image.features, feature)
     if protocol not in services.settings.group_coordinator_rebalance_protocols:
@@ -42,23 +42,30 @@ def client_of(context: RequestContext) -> Client:
 
 
 def error_fields(error: KafkaError) -> dict[str, Any]:
-    """Return a response's error fields, with a null message in place of the default text."""
+    """Return the `error_code` and `error_message` fields of a response that reports `error`.
+
+    The message is None if it is only the default text of the error code.
+    """
     text = None if error.message == error.code.message else error.message
     return {"error_code": int(error.code), "error_message": text}
 
 
 def refuse_with_reason(context: RequestContext, request: Message, error: KafkaError) -> Message:
-    """Build a response that reports `error` at the top level, with any specific error message."""
+    """Build a response that reports `error` at the top level.
+
+    The response includes the error message unless it is the default text of the error code.
+    """
     return response_class(context.api_key)(**error_fields(error))
 
 
 class Describer(NamedTuple):
-    """Implements the describe API for one type of group."""
+    """Handles ConsumerGroupDescribe, ShareGroupDescribe or StreamsGroupDescribe requests."""
 
     described_type: type[Any]
     describe: Callable[[GroupsState, str], Any]
     topics_in: Callable[[Any], Iterable[str]]
-    """Returns the topics in a group's description. The client must be allowed to describe them all.
+    """A function that returns the topics named in a group's description. The client must have
+    permission to describe all of these topics.
     """
 
     def refuse(self, context: RequestContext, request: Any, error: KafkaError) -> Message:

@@ -103,7 +103,10 @@ def _refuse_group(group_id: str, error: KafkaError) -> OffsetFetchResponseGroup:
 def _take_refused_topics(
     context: RequestContext, group: OffsetFetchRequestGroup
 ) -> list[OffsetFetchResponseTopics]:
-    """Remove unauthorized topics and unknown ids from the request and return their errors."""
+    """Remove unauthorized topics and unknown topic ids from the request.
+
+    Return an error result for each removed topic.
+    """
     if group.topics is None:
         return []
     refused, allowed = [], []
@@ -140,7 +143,10 @@ def _refuse_topic(topic: OffsetFetchRequestTopics, error: KafkaError) -> OffsetF
 
 
 def _ids_for_names(context: RequestContext, found: OffsetFetchResponseGroup) -> None:
-    """Fill in the topic ids for v10 and later, and drop deleted topics, which have no id."""
+    """Add topic ids to an OffsetFetch response of v10 or later.
+
+    Deleted topics have no id, so they are removed from the response.
+    """
     if context.version < _TOPIC_IDS_SINCE:
         return
     topics = context.services.image.topics

@@ -48,7 +48,9 @@ def take_refused_partitions(
 
 
 class PartlyRefusedResponse(PendingResponse):
-    """A pending response that adds the rejected partitions to the coordinator's results."""
+    """A pending response that combines the coordinator's results with the errors of partitions that
+    the handler has already rejected.
+    """
 
     __slots__ = ("_refused",)
 

@@ -150,7 +150,10 @@ async def _wanted(
 async def _log_offsets(
     services: BrokerServices, topic_partitions: Iterable[TopicPartition], timestamp: int
 ) -> dict[TopicPartition, int]:
-    """Query the partition leaders with ListOffsets. Partitions whose lookup fails are omitted."""
+    """Look up log offsets by sending ListOffsets requests to the partition leaders.
+
+    Partitions whose lookup fails are omitted from the result.
+    """
     by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
     for name, index in dict.fromkeys(topic_partitions):
         partition = services.image.partition(name, index)

@@ -62,8 +62,10 @@ class _PendingHeartbeat(PendingResponse):
         super().answer(response)
 
     def _create(self, topics: Sequence[CreatableTopic], pause_s: float) -> str | None:
-        """Start creating the topics. Return the reason if creation is denied or has recently
-        failed.
+        """Start creating the internal topics of a streams group.
+
+        Return an explanation if the client may not create them or a recent attempt has failed, and
+        None otherwise.
         """
         context = self._context
         caller = context.caller

@@ -96,7 +96,10 @@ def _verify_and_stage(
     partition: Partition,
     pending: PartlyRefusedResponse,
 ) -> None:
-    """Verify the transaction with its coordinator, as Produce does, and then write the offsets."""
+    """Ask the transaction coordinator to verify the transaction, and then write the offsets.
+
+    The verification is the same as for a Produce request.
+    """
     services = context.services
     producer = request.producer_id, request.producer_epoch
     operation = _OPERATIONS.get(context.version, TransactionSupportedOperation.DEFAULT_ERROR)
@@ -128,7 +131,11 @@ def _verify_and_stage(
 
 
 def _for_client(error: KafkaError) -> KafkaError:
-    """Convert the retriable error for Produce into the retriable error for TxnOffsetCommit."""
+    """Convert an error from transaction verification into the error for a TxnOffsetCommit client.
+
+    NOT_ENOUGH_REPLICAS, which is meant for Produce, becomes COORDINATOR_LOAD_IN_PROGRESS. Other
+    errors are unchanged.
+    """
     if error.code is ErrorCode.NOT_ENOUGH_REPLICAS:
         return KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
     return error

@@ -159,9 +159,10 @@ def _size_bytes(results: FetchResults) -> int:
 def _throttled_response(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults, in_session: bool
 ) -> FetchResponse:
-    """Build an empty response for a client that exceeds its quota, and release the data read.
+    """Build an empty Fetch response for a client that exceeds its quota.
 
-    An existing fetch session is kept, but a session created by this request is removed.
+    The records that were read for the client are discarded. An existing fetch session is kept, but
+    a session created by this request is removed.
     """
     for fetch, read in results:
         partitions.take_back(fetch)
@@ -176,7 +177,9 @@ def _throttled_response(
 def _response(
     context: RequestContext, partitions: FetchedPartitions, results: FetchResults
 ) -> FetchResponse:
-    """Build the Fetch response, including hints for partitions whose leader has moved."""
+    """Build the Fetch response, which names the new leader of partitions whose leader has
+    changed.
+    """
     topics: dict[object, FetchableTopicResponse] = {}
     failed = []
     for fetch, result in results:

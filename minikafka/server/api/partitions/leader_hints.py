@@ -1,4 +1,6 @@
-"""Adds the new leader of a moved partition to Produce v10+ and Fetch v16+ responses (KIP-951)."""
+"""Tells clients the new leader of a partition in Produce v10+ and Fetch v16+ responses
+(KIP-951).
+"""
 
 from __future__ import annotations
 

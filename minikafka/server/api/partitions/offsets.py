@@ -37,7 +37,9 @@ from minikafka.server.replication.partition import Partition
 from minikafka.server.security.authorizer.permissions import Permission
 
 CONSUMER, DEBUGGING = -1, -2
-"""The replica ids that identify a consumer and a debugging tool, which may also query followers."""
+"""The special replica ids with which a consumer and a debugging tool identify themselves. Unlike a
+consumer, a debugging tool may also query followers.
+"""
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 
 LATEST = -1
@@ -61,7 +63,9 @@ _VERSION_OF_OFFSET_NOT_AVAILABLE = 5
 
 
 class Found(NamedTuple):
-    """The result of an offset lookup. It is `NOTHING`, and not an error, if no record matches."""
+    """The result of an offset lookup. If no record matches, the result is `NOTHING`, not an
+    error.
+    """
 
     offset: int
     timestamp: int
@@ -90,10 +94,10 @@ def refuse_list_offsets(
 def list_offsets(
     context: RequestContext, request: ListOffsetsRequest
 ) -> Steps[ListOffsetsResponse]:
-    """Look up the offset for a timestamp, or a special offset such as the latest, in each
-    partition.
+    """Look up an offset in each requested partition.
 
-    A partition that is requested more than once gets a single result with INVALID_REQUEST.
+    The request gives either a timestamp or a special value, such as "latest". A partition that is
+    requested more than once gets a single result with INVALID_REQUEST.
     """
     if request.isolation_level not in (READ_UNCOMMITTED, READ_COMMITTED):
         raise KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR)

@@ -167,7 +167,11 @@ def _append(
 
 
 def _response(context: RequestContext, results: ProduceResults, errors: Errors) -> ProduceResponse:
-    """Build the Produce response. `errors` covers appended but unacknowledged batches."""
+    """Build the Produce response.
+
+    `errors` holds the error of each partition whose batch was appended but could not be
+    acknowledged.
+    """
     topics: dict[object, TopicProduceResponse] = {}
     failed = []
     for requested, result in results:

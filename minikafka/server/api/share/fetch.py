@@ -53,7 +53,10 @@ _RIGHTS: Final = (Permission.READ_GROUP, Permission.READ_TOPIC)
 
 
 def refuse(context: RequestContext, request: Request, error: KafkaError) -> Message:
-    """Build a response with a top-level error. Only UNSUPPORTED_VERSION includes a message."""
+    """Build a response with a top-level error code.
+
+    The response includes an error message only if the error is UNSUPPORTED_VERSION.
+    """
     kind = ShareFetchResponse if context.api_key == ApiKey.SHARE_FETCH else ShareAcknowledgeResponse
     text = error.message if error.code == ErrorCode.UNSUPPORTED_VERSION else None
     return kind(error_code=int(error.code), error_message=text)
@@ -280,9 +283,10 @@ def _fill(
 def _leader_hints(
     context: RequestContext, messages: Any, answers: dict[TopicIdPartition, Any], errors: Any
 ) -> list[Any]:
-    """Add leader hints for the partitions in `errors` and return the leaders' endpoints.
+    """Add the current leader to the result of each partition that failed because its leader moved.
 
-    `messages` is the module that defines the response's classes.
+    Return the endpoints of those leaders. `messages` is the module that defines the response's
+    classes.
     """
     failed = [(RequestedPartition("", *at), answers[at]) for at, error in errors.items() if error]
     return add_leader_hints(context, failed, messages.LeaderIdAndEpoch, messages.NodeEndpoint)

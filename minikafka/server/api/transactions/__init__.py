@@ -1,1 +1,4 @@
-"""Handlers of the transaction APIs, including verification and markers between brokers."""
+"""Handlers of the transaction APIs.
+
+They include the requests with which brokers verify transactions and write transaction markers.
+"""

@@ -47,7 +47,10 @@ _EPOCH_FOR_EACH_SINCE = 5
 
 
 def error_code_for_version(context: RequestContext, error: KafkaError) -> int:
-    """Return the code of `error`, or an older equivalent if the request's version needs one."""
+    """Return the error code to send for `error` in this version of the request.
+
+    Before v2, PRODUCER_FENCED is sent as INVALID_PRODUCER_EPOCH.
+    """
     if error.code is ErrorCode.PRODUCER_FENCED and context.version < _FENCED_SINCE:
         return int(ErrorCode.INVALID_PRODUCER_EPOCH)
     return int(error.code)

@@ -28,13 +28,15 @@ if TYPE_CHECKING:
     from minikafka.server.settings.group_configs import DeliveryConfig
 
 _MAX_UNKNOWN_PARTITIONS: Final = 1000
-"""A session with more unknown partitions than this is closed, to limit its memory use."""
+"""The maximum number of unknown partitions in a share session. A session that exceeds this limit is
+closed, so that it cannot use up memory.
+"""
 
 
 class AcquiredRecords(NamedTuple):
-    """Whole record batches, and the offset ranges in them that the member has acquired.
+    """Whole record batches, and the offset ranges in them that a share group member has acquired.
 
-    The receiver must release the file region.
+    The code that receives this object must release the file region that holds the batches.
     """
 
     records: FileRegion
@@ -106,7 +108,7 @@ class DelayedShareFetch:
         self.give_up()
 
     def give_up(self) -> None:
-        """Complete the fetch without acquiring more records."""
+        """Complete the share fetch now, without acquiring any more records."""
         self._leave()
         self._complete(self._results)
 
@@ -127,7 +129,9 @@ class DelayedShareFetch:
         return self._manager.parts.configs.delivery(self._session.group_id)
 
     def _resolve(self) -> None:
-        """Look up the session's partitions that are new or that failed in the previous fetch."""
+        """Look up those partitions of the share session that are new or failed in the previous
+        fetch.
+        """
         session, unknown_count = self._session, 0
         for topic_partition in list(session.candidates):
             led = session.partitions[topic_partition]
@@ -141,9 +145,10 @@ class DelayedShareFetch:
             self._manager.close_session(session)
 
     def _try(self) -> bool:
-        """Acquire records if enough are available, and return whether to respond now.
+        """Acquire records if enough data is available, and return whether to respond now.
 
-        An unknown partition alone does not end the wait, unless all partitions have a result.
+        The fetch responds as soon as one partition has records or an error. An error for an unknown
+        partition does not count, unless every partition of the session has a result.
         """
         config, results = self._config(), self._results
         if self._params.min_bytes <= 1 or self._has_min_bytes(config):
@@ -186,7 +191,10 @@ class DelayedShareFetch:
     def _read(
         self, topic_partition: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
     ) -> FileRegion | None:
-        """Read batches starting at a partition's next available record, or return None."""
+        """Read batches from a partition, starting at the next record that can be acquired.
+
+        Return None if there is nothing to read or the read fails.
+        """
         led: LedSharePartition | None = self._session.partitions.get(topic_partition)
         if led is None or topic_partition in self._results:
             return None
@@ -222,7 +230,10 @@ class DelayedShareFetch:
         demand: AcquireRequest,
         config: DeliveryConfig,
     ) -> list[Acquired]:
-        """Acquire records from `region` and shrink it to the batches that contain them."""
+        """Acquire records from the file region `region`.
+
+        The region is reduced to the batches that contain the acquired records.
+        """
         led: LedSharePartition = self._session.partitions[topic_partition]
         assert led.state is not None, "the state must be loaded before records are acquired"
         now_ms = self._manager.parts.age_clock.now_ms()

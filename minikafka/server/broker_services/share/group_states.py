@@ -102,7 +102,10 @@ class GroupStates:
             self._initializing.discard(group_id)
 
     async def initialized(self, group_id: str) -> Mapping[UUID, frozenset[int]]:
-        """Return the initialized partitions by topic id, or none for other group types."""
+        """Return the initialized partitions of a share group, by topic id.
+
+        The result is empty if the group does not exist or is not a share group.
+        """
         group = await self._decide(group_id, lambda state, _: state.find(ShareGroup, group_id))
         return {} if group is None else group.partitions.initialized
 
@@ -139,9 +142,9 @@ class GroupStates:
     async def delete_topics(
         self, group_id: str, topic_ids: Collection[UUID]
     ) -> dict[UUID, KafkaError | None]:
-        """Delete an empty group's state for the topics.
+        """Delete the share state that a group without members has for the given topics.
 
-        Return an error or None for each topic that had state.
+        For each topic that had state, return the error, or None if the deletion succeeded.
         """
         async with self._lock(group_id):
             outcomes = await self._delete(group_id, topic_ids)
@@ -155,7 +158,10 @@ class GroupStates:
         return outcomes
 
     async def delete_group(self, group_id: str) -> None:
-        """Delete an empty group's share state and then the group, which is kept on failure."""
+        """Delete the share state of a group without members, and then delete the group itself.
+
+        The group is kept if its state cannot be deleted.
+        """
         async with self._lock(group_id):
             _raise_first(await self._delete(group_id, None))
             await self._decide(
@@ -223,7 +229,9 @@ class GroupStates:
         return {each: errors.get(each) if each in topics else None for each in to_delete}
 
     async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
-        """Run `operation` on the group coordinator and return its result once committed."""
+        """Run `operation` on the group coordinator, and return its result after its records
+        commit.
+        """
         outcome = _Outcome()
 
         def decide(shard: GroupCoordinatorShard, decision: Decision, now: CurrentTime) -> None:
@@ -251,7 +259,10 @@ class _Outcome:
 async def _results(
     calls: Mapping[SharePartitionKey, Callable[[Callable[[Any], None]], None]],
 ) -> dict[SharePartitionKey, Any]:
-    """Run persister calls concurrently and return their results by key."""
+    """Run several calls to the share coordinators concurrently.
+
+    Return the result of each call, keyed by share partition.
+    """
     outcomes = {key: _Outcome() for key in calls}
     for key, call in calls.items():
         call(outcomes[key].answer)

@@ -1,8 +1,9 @@
-"""Runs one share partition on its leader: loads its state, stores changes and expires locks.
+"""Manages one share partition on the broker that leads it.
 
-Each share partition has at most one request in flight to the share coordinator. Writes therefore
-arrive in order, and changes made during one write go into the next. A failed write is retried
-instead of rolled back (ADR 36).
+The leader loads the share partition's state, stores changes to that state and expires acquisition
+locks. Each share partition has at most one request in flight to the share coordinator. Writes
+therefore arrive in order, and changes made during one write go into the next write. A failed write
+is retried instead of rolled back (ADR 36).
 """
 
 from __future__ import annotations
@@ -79,7 +80,9 @@ class LedSharePartition:
     """
 
     waiting: Final = None
-    """Always None. The purgatory expects this attribute on every watcher of a replica."""
+    """This attribute is always None. It exists because the purgatory expects it on every object
+    that watches a replica.
+    """
 
     def __init__(self, key: SharePartitionKey, replica: Partition, parts: LeaderParts) -> None:
         self.key = key
@@ -101,16 +104,20 @@ class LedSharePartition:
     # -- sessions ---------------------------------------------------------------------------------
 
     def watch(self, session: ShareSession, topic_partition: TopicIdPartition) -> None:
-        """Register a session that includes this partition.
+        """Register a share session that includes this partition.
 
-        The state is verified again, because the group's offsets may have been altered since it was
-        last used.
+        If the partition's state is already loaded, it will be compared with the share coordinator's
+        copy, because the group's offsets may have been altered since the state was last used.
         """
         self.watchers[session] = topic_partition
         self._must_verify = self.state is not None
 
     def unwatch(self, session: ShareSession, *, release: bool) -> None:
-        """Remove the session. With `release`, also release the records that its member holds."""
+        """Unregister a share session from this partition.
+
+        If `release` is true, the records that the session's member has acquired become available
+        again.
+        """
         del self.watchers[session]
         if release and self.state is not None:
             self.state.release_member(session.member_id, self._config())
@@ -125,10 +132,10 @@ class LedSharePartition:
             self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def prepare(self) -> SharePartition | None:
-        """Return the state if records can be acquired now, and None otherwise.
+        """Return the share partition's state if records can be acquired now, and None otherwise.
 
-        After a result of None, the sessions are woken when the state is ready. Raises `error` if
-        the partition is closed.
+        If the result is None, waiting fetches are woken when the state becomes ready. If the
+        partition is closed, this method raises the error with which it was closed.
         """
         state = self.state
         if state is None:
@@ -151,9 +158,9 @@ class LedSharePartition:
         return None if self._must_verify or self._is_failing else state
 
     def acquired(self, session: ShareSession, has_records: bool, config: DeliveryConfig) -> None:
-        """Update the lock timer and store changes after a fetch has tried to acquire records.
+        """Update the lock timer and store state changes after a fetch has tried to acquire records.
 
-        If `has_records` is false, the fetch only archived records.
+        If `has_records` is false, the fetch acquired nothing and only marked records as archived.
         """
         if has_records:
             self._watch_locks(self._parts.age_clock.now_ms() + config.record_lock_duration_ms)
@@ -194,7 +201,7 @@ class LedSharePartition:
     # -- locks ------------------------------------------------------------------------------------
 
     def _watch_locks(self, ends_ms: int) -> None:
-        """Make sure that the single lock timer fires no later than `ends_ms`."""
+        """Make sure that the timer that expires acquisition locks fires no later than `ends_ms`."""
         timer, clock = self._lock_timer, self._parts.age_clock
         if timer is None or ends_ms < timer.due_ms:
             if timer is not None:
@@ -213,10 +220,10 @@ class LedSharePartition:
             self._proceed()
 
     def _store_releases(self) -> None:
-        """Require the state to be verified before released records are written.
+        """Require a check with the share coordinator before the release of records is stored.
 
-        The member may have left long ago, and the group may have been recreated with a lower state
-        epoch since.
+        The member that held the records may have left long ago. Since then, the group may have been
+        deleted and recreated with a lower state epoch.
         """
         if self.state is not None and not self.state.is_written:
             self._must_verify = True
@@ -224,7 +231,10 @@ class LedSharePartition:
     # -- the share coordinator --------------------------------------------------------------------
 
     def _proceed(self) -> None:
-        """Send the next request to the share coordinator, or close the partition if unused."""
+        """Send the next request to the share coordinator, if a request is needed.
+
+        Otherwise, close the share partition if no session uses it and no records are acquired.
+        """
         while self.state is not None and self.state.given_up:
             logger.warning(_ARCHIVED, *self._names, *_described(self.state.given_up.pop(0)))
         if self.is_busy or self.error is not None:
@@ -261,9 +271,10 @@ class LedSharePartition:
         )
 
     def _answered(self, take: Callable[..., None], *arguments: Any) -> None:
-        """Handle a response from the share coordinator, whose result is the last of `arguments`.
+        """Handle a response from the share coordinator. The last item of `arguments` is its result.
 
-        On success, call `take` with `arguments`. On an error, retry, unload or close.
+        On success, call `take` with `arguments`. Depending on the error, a failure causes a retry,
+        discards the loaded state, or closes the share partition.
         """
         if self.error is not None:
             return
@@ -382,7 +393,7 @@ class LedSharePartition:
     # -- unloading and closing --------------------------------------------------------------------
 
     def _unload(self, error: KafkaError | None = None) -> None:
-        """Discard the outdated state, so that the next fetch reloads it."""
+        """Discard the share partition's outdated state, so that the next fetch loads it again."""
         self.state, self._must_verify = None, False
         if self._lock_timer is not None:
             self._lock_timer.cancel()
@@ -406,7 +417,7 @@ class LedSharePartition:
 
 
 def _described(records: RecordRange) -> tuple[str, int]:
-    """Return the offsets as text, and the delivery count, for a log message."""
+    """Return a text such as "offsets 3 to 5" and the delivery count of `records`, for logging."""
     first, last, delivery = records
     offsets = f"offset {first}" if first == last else f"offsets {first} to {last}"
     return offsets, delivery.delivery_count

@@ -22,7 +22,11 @@ if TYPE_CHECKING:
 
 
 class ShareManagers:
-    """Holds the broker's `persister` and the manager of its share sessions and `partitions`."""
+    """The components of a broker that serve share groups.
+
+    `persister` sends requests to the share coordinators, and `partitions` manages the share
+    sessions and share partitions.
+    """
 
     def __init__(
         self,

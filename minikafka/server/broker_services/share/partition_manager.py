@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class SharePartitionManager:
-    """Owns the share `sessions` and, in `led`, the share partitions that are in use on this broker.
+    """Manages this broker's share sessions (`sessions`) and the share partitions in use (`led`).
 
     For debugging, `led[key].state.in_flight.ranges` lists a partition's in-flight records.
     """
@@ -59,7 +59,9 @@ class SharePartitionManager:
         return session
 
     def close_session(self, session: ShareSession) -> None:
-        """Close a session and release the records that its member holds in its partitions."""
+        """Close a share session, and make the records that its member has acquired available
+        again.
+        """
         if not session.is_closed:
             self.sessions.remove(session)
             self._end(session, release=True)
@@ -88,7 +90,8 @@ class SharePartitionManager:
     def resolve(
         self, session: ShareSession, topic_partition: TopicIdPartition, caller: Caller
     ) -> None:
-        """Attach the share partition to a session's partition entry and start loading its state.
+        """Look up the share partition for one entry of a share session, and start loading its
+        state.
 
         Raises UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION,
         NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
@@ -111,7 +114,8 @@ class SharePartitionManager:
     ) -> None:
         """Apply a member's acknowledgements for one partition.
 
-        `done` is called with None when they are stored, or with the error.
+        `done` is called with None once the acknowledgements are stored, or with an error if they
+        fail.
         """
         try:
             self._leader(topic_partition, caller)

@@ -162,7 +162,9 @@ class Persister:
             self._take_result(call, results.get((call.key.topic_id, call.key.partition)))
 
     def _take_result(self, call: _Call, result: Any) -> None:
-        """Complete or retry a call. `result` is None if no coordinator responded."""
+        """Complete or retry a call to a share coordinator. `result` is None if there was no
+        response.
+        """
         if result is None:
             error = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
             result = STATE_APIS[call.api_key].failed(call.key.partition, error)

@@ -1,1 +1,1 @@
-"""Senders of the inter-broker transaction requests: partition verification and markers."""
+"""Sends the requests with which brokers verify transactions and write transaction markers."""

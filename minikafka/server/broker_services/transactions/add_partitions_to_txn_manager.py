@@ -67,7 +67,9 @@ class _Verification:
         self.give_up_at = give_up_at
 
     def answer(self, codes: dict[TopicPartition, int]) -> None:
-        """Pass the partitions that have a nonzero error code to the callback."""
+        """Call the verification's callback with the partitions for which the verification
+        failed.
+        """
         operation = self.operation
         self.on_verified(
             {
@@ -78,12 +80,15 @@ class _Verification:
         )
 
     def fail(self, code: ErrorCode) -> None:
-        """Report the same error for all partitions."""
+        """Fail the verification with the same error for all of its partitions."""
         self.answer(dict.fromkeys(self.partitions, int(code)))
 
 
 class AddPartitionsToTxnManager:
-    """Sends verifications to transaction coordinators and calls each callback exactly once."""
+    """Asks transaction coordinators to verify that partitions are part of a transaction.
+
+    The callback of each verification is called exactly once.
+    """
 
     def __init__(
         self,
@@ -129,7 +134,7 @@ class AddPartitionsToTxnManager:
         )
 
     def _is_verification_enabled(self) -> bool:
-        """Return the current value of the dynamic setting that enables verification."""
+        """Return the current value of the setting `transaction.partition.verification.enable`."""
         key = "transaction.partition.verification.enable"
         return bool(self._settings.value(key, self._broker.image))
 

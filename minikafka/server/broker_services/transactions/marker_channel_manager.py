@@ -56,7 +56,10 @@ class _LeadersMarkers(NamedTuple):
 
 
 class TransactionMarkerChannelManager:
-    """Receives `MarkersToWrite` from coordinator shards, as a `Waiter`, and sends the markers."""
+    """Sends commit and abort markers to the leaders of a transaction's partitions.
+
+    The manager is a `Waiter`, through which the coordinator shards pass it each `MarkersToWrite`.
+    """
 
     def __init__(
         self,
@@ -85,7 +88,10 @@ class TransactionMarkerChannelManager:
         self._send(pending, markers_to_write.partitions)
 
     def fail(self, error: KafkaError) -> None:
-        """Log that the decision is not committed yet. The shard will emit the markers again."""
+        """Log that a transaction's outcome could not be stored, which delays its markers.
+
+        The coordinator shard will request the markers again.
+        """
         logger.info(
             "could not store a transaction's outcome, so its markers are delayed: %s", error
         )
@@ -109,7 +115,9 @@ class TransactionMarkerChannelManager:
             del self._pending[pending.markers_to_write]
 
     def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
-        """Queue the markers for `partitions` for their leaders."""
+        """Queue a transaction's markers to be sent to the leader of each partition in
+        `partitions`.
+        """
         if not self._is_due(pending):
             return
         by_leader: dict[int, list[TopicPartition]] = {}

@@ -132,10 +132,10 @@ def creation_response(
 def renew_delegation_token(
     state: ControllerState, request: RenewDelegationTokenRequest, context: ControllerRequestContext
 ) -> Decision[RenewDelegationTokenResponse]:
-    """Extend a token's expiry time by the requested period, capped at the configured period.
+    """Make a delegation token expire after the requested period, counted from now.
 
-    Raises `DELEGATION_TOKEN_NOT_FOUND`, `DELEGATION_TOKEN_EXPIRED` or
-    `DELEGATION_TOKEN_OWNER_MISMATCH`.
+    The period is at most `delegation.token.expiry.time.ms`. Raises `DELEGATION_TOKEN_NOT_FOUND`,
+    `DELEGATION_TOKEN_EXPIRED` or `DELEGATION_TOKEN_OWNER_MISMATCH`.
     """
     require_non_token_authentication(context.caller.principal)
     token = _find(state, request.hmac)

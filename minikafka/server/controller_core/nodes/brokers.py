@@ -60,7 +60,7 @@ UNFENCE = -1
 def register_broker(
     state: ControllerState, request: BrokerRegistrationRequest, context: ControllerRequestContext
 ) -> Decision[BrokerRegistrationResponse]:
-    """Register a broker process. A new process starts fenced, with its record's offset as epoch.
+    """Register a broker process, whose epoch is the offset of its registration record.
 
     Raises:
         INCONSISTENT_CLUSTER_ID: The broker belongs to another cluster.
@@ -290,7 +290,9 @@ def _leads(state: ControllerState, broker: BrokerImage) -> bool:
 
 
 def _others_are_behind(state: ControllerState, broker: BrokerImage) -> bool:
-    """Return whether other brokers have yet to apply the leader changes for a stopping broker."""
+    """Return whether any other broker has not yet applied a stopping broker's leadership
+    changes.
+    """
     if not broker.in_controlled_shutdown:
         return False
     since = state.sessions.shutdown_offset(broker.broker_id)
@@ -304,7 +306,11 @@ def _others_are_behind(state: ControllerState, broker: BrokerImage) -> bool:
 def _directories_failed(
     state: ControllerState, broker: BrokerImage, request: BrokerHeartbeatRequest
 ) -> list[MetadataRecord]:
-    """Return the records that remove the failed log directories a broker reports (KIP-858)."""
+    """Return the records that take offline the log directories that a heartbeat reports as failed.
+
+    The records remove the directories from the broker's registration, and remove the broker from
+    the ISRs of the partitions in those directories (KIP-858).
+    """
     failed = [found for found in request.offline_log_dirs if found in broker.log_dirs]
     if not failed or not state.directories_known:
         return []

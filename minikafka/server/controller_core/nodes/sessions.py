@@ -75,9 +75,9 @@ class BrokerSessions:
     def has_session(self, broker_id: int, broker_epoch: int, now_ms: int) -> bool:
         """Return whether this broker process has sent a heartbeat within the session timeout.
 
-        Brokers that a new controller knows only from the log do not count. Otherwise, after a
-        restart of all nodes, every broker would have to wait for the session of its previous
-        process.
+        A broker that a newly active controller knows only from the metadata log does not count.
+        Otherwise, after a restart of all nodes, no broker could register until the session of its
+        previous process had expired.
         """
         session = self._sessions.get(broker_id)
         return (

@@ -42,7 +42,9 @@ if TYPE_CHECKING:
     from minikafka.server.settings.topic import TopicSettings
 
 ANY_EPOCH = -1
-"""The placeholder for a replica whose fetch requests do not include a broker epoch."""
+"""The value used as the broker epoch of a replica whose fetch requests do not include that
+epoch.
+"""
 
 
 def alter_partition(
@@ -88,9 +90,9 @@ def _altered(
     proposal: AlterPartitionRequestPartitionData,
     defaults: TopicSettings,
 ) -> tuple[PartitionImage, PartitionChangeRecord | None]:
-    """Return the partition's current state and the record that applies the proposal, if any.
+    """Return a partition's current state and the record that applies its leader's proposed ISR.
 
-    Raises `KafkaError` if the proposal is invalid.
+    The record is None if nothing changes. Raises `KafkaError` if the proposal is invalid.
     """
     topic = state.image.topics_by_id.get(topic_id)
     if topic is None:

@@ -154,10 +154,10 @@ class _Elections:
         return record
 
     def _replica_to_reset(self, partition: PartitionImage) -> int | None:
-        """Return the replica that must start with an empty log, or None if that is unnecessary.
+        """Return the replica that must restart with an empty log to become the leader, or None.
 
-        This is the first replica on an active broker, if all such replicas are in offline
-        directories.
+        A reset is needed only if every replica on an active broker is in an offline log directory.
+        The first of those replicas is then chosen.
         """
         state = self._state
         active = [replica for replica in partition.replicas if state.is_active(replica)]

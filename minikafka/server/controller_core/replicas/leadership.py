@@ -45,7 +45,7 @@ def leader_elections(
     is_affected: Callable[[PartitionImage], bool],
     election: Election | None,
 ) -> Iterator[PartitionChangeRecord]:
-    """Run an election for each affected partition, and yield the resulting changes.
+    """Run a leader election for each partition that `is_affected` selects, and yield the changes.
 
     If `election` is None, each topic's settings determine the election type.
     """
@@ -133,7 +133,10 @@ def is_directory_online(state: ControllerState, partition: PartitionImage, repli
 def _affected_partitions(
     state: ControllerState, is_affected: Callable[[PartitionImage], bool]
 ) -> Iterator[tuple[TopicImage, int, PartitionImage, PartitionRules]]:
-    """Yield each affected partition with its topic's rules, which are computed once per topic."""
+    """Yield each partition that `is_affected` selects, together with its `PartitionRules`.
+
+    The rules are computed once per topic.
+    """
     defaults = state.topic_defaults()
     for topic in state.image.topics.values():
         rules: PartitionRules | None = None

@@ -224,7 +224,9 @@ def _difference(
 
 
 def _last_known_elr(target: PartitionTarget, rules: PartitionRules) -> list[int]:
-    """Return the new `last_known_elr`, which holds the last leader while the partition has none."""
+    """Return the new `last_known_elr`, which names the previous leader of a leaderless
+    partition.
+    """
     partition = target.partition
     if not rules.elr or target.leader == partition.leader:
         return partition.last_known_elr

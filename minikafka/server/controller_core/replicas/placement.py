@@ -79,7 +79,11 @@ class _ReplicaPlacer:
         return [candidate.broker_id for candidate in chosen]
 
     def is_balanced(self) -> bool:
-        """Return whether all brokers are evenly loaded, after which the placements would repeat."""
+        """Return whether all brokers are evenly loaded.
+
+        From that point on, the placements of further partitions would repeat the earlier
+        placements.
+        """
         count, pairs = len(self._candidates), self._pair_counts
         return (
             len({(c.leaders, c.replicas) for c in self._candidates}) == 1

@@ -27,8 +27,8 @@ def plan(partition: PartitionImage, target: Sequence[int]) -> Plan:
     """Plan a reassignment to the `target` replicas, replacing any reassignment in progress.
 
     A replica counts as added if the partition did not have it before the first reassignment began.
-    Kafka compares with the current replicas instead, so there a reassignment back to the original
-    replicas never completes.
+    Kafka compares the target with the current replicas instead. In Kafka, a reassignment back to
+    the original replicas therefore never completes.
     """
     removing = sorted(set(partition.replicas).difference(target))
     return Plan(

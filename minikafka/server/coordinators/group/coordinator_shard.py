@@ -130,7 +130,10 @@ class GroupCoordinatorShard:
         expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Invalidate cached topic metadata, so that modern groups check their topics again."""
+        """Invalidate cached topic metadata, so that groups check their subscribed topics again.
+
+        This affects consumer, share and streams groups.
+        """
         self.state.topics.forget(names)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:

@@ -59,7 +59,10 @@ def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
 def list_groups(
     state: GroupsState, states: Collection[str], types: Collection[str]
 ) -> Iterator[ListedGroup]:
-    """List the groups that match both filters. Case is ignored, and an empty filter matches all."""
+    """List the groups whose state is in `states` and whose type is in `types`.
+
+    The comparison ignores case, and an empty filter matches every group.
+    """
     wanted_states = {each.lower() for each in states}
     wanted_types = {each.lower() for each in types}
 

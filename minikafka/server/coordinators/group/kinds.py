@@ -1,4 +1,7 @@
-"""Maps record types to kinds of modern group, and removes members from a group of any kind."""
+"""Functions that select the right code for a consumer, share or streams group.
+
+One function finds the group class for a record type, and the other removes members from a group.
+"""
 
 from __future__ import annotations
 

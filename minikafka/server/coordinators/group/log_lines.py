@@ -1,4 +1,4 @@
-"""The log messages for members that are removed from a group of any kind.
+"""The messages that are logged when a member is removed from a group after a timeout.
 
 The arguments of each message are the group id, the member id and the member's host.
 """

@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 GROUP_METADATA_VERSION = 3
 OFFSET_COMMIT_VERSION = 4
 OFFSET_COMMIT_VERSION_WITH_EXPIRY = 1
-"""The only record version with an expiry time, which OffsetCommit could set before v5."""
+"""The only version of the offset record that has an expiry time. Clients can set that time with
+OffsetCommit versions before v5.
+"""
 NO_EXPIRY = -1
 
 

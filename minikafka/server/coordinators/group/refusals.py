@@ -25,10 +25,10 @@ _UNRECORDED_GENERATION = 0
 
 
 def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
-    """Roll back a rejected decision.
+    """Undo the in-memory changes of a decision whose records could not be appended to the log.
 
-    Requests that were waiting on a discarded group are added to the decision's answers, all of
-    which the runtime then fails.
+    If this discards a group, the requests that were waiting for the group are added to the
+    decision's answers. The runtime then fails all of those answers.
     """
     for record in decision.records:
         key: Any = record.key
@@ -65,9 +65,9 @@ def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None
 
 
 def _restore_classic_group(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
-    """Restore a classic group whose deletion or upgrade was rejected.
+    """Restore a classic group after the records that delete or upgrade it could not be appended.
 
-    Its pending requests are dropped, because the rejected decision already answers them.
+    The restored group has no pending requests, because the failed decision already answers them.
     """
     for member in group.members.values():
         group.take_join(member)

@@ -61,7 +61,11 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
 def _supersede_pending(
     state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey, *, is_deletion: bool
 ) -> None:
-    """Supersede or discard the partition's offsets in open transactions, which are older."""
+    """Make sure that older offsets in open transactions cannot overwrite a partition's new record.
+
+    The older offsets are discarded if the new record is a deletion, and marked as superseded
+    otherwise.
+    """
     supersede = state.pending_offsets.remove if is_deletion else state.pending_offsets.supersede
     supersede(key.group, (key.topic, key.partition))
 

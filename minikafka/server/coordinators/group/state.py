@@ -32,14 +32,18 @@ Offsets = dict[str, "dict[int, OffsetCommitValue]"]
 """A group's committed offsets by topic and partition."""
 
 PATTERNS = "patterns"
-"""The timer that runs the next step of a consumer group's pattern search."""
+"""The kind of timer that continues the search for topics that match a consumer group's patterns."""
 SESSION = "session"
 JOIN = "join"
 SYNC = "sync"
 REBALANCE = "rebalance"
-"""The timer by which a member of a modern group must revoke partitions or rejoin."""
+"""The kind of timer that limits how long a member of a consumer or streams group may take to revoke
+partitions or to rejoin.
+"""
 INITIAL_DELAY = "initial delay"
-"""The timer until which a previously empty streams group waits for more members."""
+"""The kind of timer that delays the first assignment of a streams group, so that more members can
+join.
+"""
 
 
 class GroupsState:
@@ -70,9 +74,13 @@ class GroupsState:
         self.configs = GroupConfigs(settings, image)
         self.topics = TopicsView(image)
         self.announcements: dict[str, Announcements] = {}
-        """The in-memory announcements of each streams group, by group id."""
+        """The shutdown request and endpoint changes of each streams group, by group id. They are
+        kept only in memory.
+        """
         self.searches: dict[str, PatternSearch] = {}
-        """The latest pattern search of each consumer group, which may still be running."""
+        """Each consumer group's latest search for topics that match its patterns. The search may
+        still be running.
+        """
         self.groups: dict[str, ClassicGroup] = {}
         self.modern_groups: dict[str, ModernGroup[Any]] = {}
         self.offsets: dict[str, Offsets] = {}
@@ -89,14 +97,17 @@ class GroupsState:
         return group
 
     def find(self, group_type: type[GroupT], group_id: str) -> GroupT | None:
-        """Return the modern group with this id if it has the given type, and None otherwise."""
+        """Return the consumer, share or streams group with this id if it has the given type, or
+        None.
+        """
         group = self.modern_groups.get(group_id)
         return group if isinstance(group, group_type) else None
 
     def require(self, group_type: type[GroupT], group_id: str, missing: str = "") -> GroupT:
-        """Return the modern group with this id and type, or raise GROUP_ID_NOT_FOUND.
+        """Return the consumer, share or streams group that has this id and the given type.
 
-        `missing` replaces the words "<Kind> group" in the error message for an unknown group.
+        Raises GROUP_ID_NOT_FOUND if there is no such group. `missing` replaces the words "<Kind>
+        group" in the error message for an unknown group.
         """
         group = self.modern_groups.get(group_id)
         if isinstance(group, group_type):
@@ -112,7 +123,7 @@ class GroupsState:
         return group_id in self.groups or group_id in self.modern_groups
 
     def forget_modern_group(self, group_id: str) -> None:
-        """Remove a modern group and its in-memory state."""
+        """Remove a consumer, share or streams group and its in-memory state."""
         for by_group in (self.modern_groups, self.searches, self.announcements):
             by_group.pop(group_id, None)
 
@@ -144,7 +155,7 @@ class GroupsState:
     def extend_modern_session(
         self, group: ModernGroup[Any], member: ModernMember, now_ms: int
     ) -> None:
-        """Restart the session timer of a modern group's member."""
+        """Restart the session timer of a member of a consumer, share or streams group."""
         timeout_ms = member.own_session_timeout_ms
         if timeout_ms is None:
             timeout_ms = self.configs.number(group.group_id, group.kind.session_timeout_key)

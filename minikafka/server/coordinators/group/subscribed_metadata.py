@@ -32,7 +32,9 @@ class TopicsView:
         """A counter that increases whenever any topic changes."""
         self._names = set(image.topics)
         self.names_version = 0
-        """A counter that increases when a topic is created or deleted, which affects patterns."""
+        """A counter that increases when a topic is created or deleted. Such a change can alter
+        which topics match a subscription pattern.
+        """
 
     def forget(self, names: Iterable[str]) -> None:
         """Invalidate the cached data of topics that were created, changed or deleted."""
@@ -92,9 +94,10 @@ class TopicsView:
         ]
 
     def metadata_hash(self, names: Collection[str], counts: Sequence[int] = ()) -> int:
-        """Return a signed 64-bit hash of the topics' metadata and `counts`, or 0 if none exists.
+        """Return a signed 64-bit hash of the named topics' metadata and of the numbers in `counts`.
 
-        Kafka uses a different hash, so a group that is migrated from Kafka starts one extra epoch.
+        The result is 0 if none of the topics exists. Kafka uses a different hash, so a group that
+        is migrated from Kafka starts one extra epoch.
         """
         digest = blake2b(digest_size=8)
         existing = sorted(name for name in names if name in self._image.topics)

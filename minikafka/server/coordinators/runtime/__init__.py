@@ -1,4 +1,4 @@
-"""The coordinator runtime, which runs a state machine for each led partition of an internal topic.
+"""Runs a state machine (a shard) for each partition of an internal topic that this broker leads.
 
 `coordinator_runtime` maps keys to partitions and follows leadership changes. `coordinator_context`
 loads one shard, appends its records and sends its responses once the records are committed.

@@ -90,12 +90,14 @@ class CoordinatorContext(Generic[ShardT]):
         self._loader = CoordinatorLoader(replica.log, self._shard, config.is_compacted)
         self._late_markers: list[tuple[int, bool]] = []
         self._deferred: CommitQueue[tuple[int, Answer]] = CommitQueue()
-        """Responses that wait for replication, with their deadlines in event loop ms."""
+        """The responses that wait for their records to be replicated. Each has a deadline, in
+        milliseconds of event loop time.
+        """
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = 0
 
     def now(self) -> CurrentTime:
-        """Return the current time on both clocks."""
+        """Return the current time on the event loop's monotonic clock and on the wall clock."""
         broker = self._broker
         return CurrentTime(int(broker.loop.time() * 1000), broker.wall_clock.now_ms())
 
@@ -157,7 +159,10 @@ class CoordinatorContext(Generic[ShardT]):
     def write(
         self, waiter: Waiter, operation: Callable[[ShardT, Decision, CurrentTime], None]
     ) -> None:
-        """Run `operation` on the shard. This operation or a later one answers `waiter`."""
+        """Run `operation` on the coordinator shard, and append the records that it produces.
+
+        `waiter` is answered by this operation or by a later operation.
+        """
         if not self.is_active:
             waiter.fail(KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR))
             return
@@ -169,7 +174,10 @@ class CoordinatorContext(Generic[ShardT]):
         self._apply(decision, now)
 
     def read(self, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Answer `waiter` with the result of `query` once the state that it read is committed."""
+        """Run `query` on the coordinator shard, and pass its result to `waiter`.
+
+        The result is delivered once the state that the query has read is committed.
+        """
         self.write(waiter, lambda shard, decision, _: decision.answer(waiter, query(shard)))
 
     def end_transaction(self, producer_id: int, *, committed: bool) -> None:

@@ -28,7 +28,9 @@ logger = logging.getLogger("minikafka.coordinators")
 _PIECE_BYTES = 64 << 10
 _REPLAYED_PIECE_BYTES = 16 << 10
 _PIECE_RECORDS = 100
-"""With these limits, one loading step takes at most a few milliseconds."""
+"""The maximum number of records to replay in one loading step. Together with the byte limits, it
+keeps a step within a few milliseconds.
+"""
 
 
 class CoordinatorLoader:
@@ -72,7 +74,10 @@ class CoordinatorLoader:
         return self._replay_piece(self._remaining)
 
     def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
-        """Pass the next batches to `add` and return whether the end offset was reached."""
+        """Read the next batches of the log and pass them to `add`.
+
+        Return whether the loader has reached the offset at which it stops.
+        """
         if self._offset >= self._end_offset:
             return True
         found = self.log.read(

@@ -124,7 +124,10 @@ class CoordinatorRuntime(Generic[ShardT]):
             context.write(waiter, operation)
 
     def read(self, key: str, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Run `query` on the shard that owns `key` and answer `waiter`. Fails like `write`."""
+        """Run `query` on the shard that owns `key`, and pass its result to `waiter`.
+
+        `waiter` can fail with the same errors as in `write`.
+        """
         context = self._context(key, waiter)
         if context is not None:
             context.read(waiter, query)
@@ -146,19 +149,24 @@ class CoordinatorRuntime(Generic[ShardT]):
         return context
 
     def coordinator_epoch(self, key: str) -> int | None:
-        """Return the leader epoch of the shard that owns `key`, or None if it is not led here."""
+        """Return the leader epoch of the internal topic's partition that owns `key`.
+
+        Return None if this broker does not lead that partition.
+        """
         index = self.partition_for(key)
         context = None if index is None else self._contexts.get(index)
         return None if context is None else context.epoch
 
     def contexts(self) -> Iterator[CoordinatorContext[ShardT]]:
-        """Return the contexts of all partitions that this broker leads."""
+        """Return the `CoordinatorContext` of each partition of the topic that this broker leads."""
         return iter(list(self._contexts.values()))
 
     # -- leadership -------------------------------------------------------------------------------
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Apply a committed metadata change. The replicas must have applied it first."""
+        """Apply a committed metadata change, which this broker's replicas must already have
+        applied.
+        """
         if not self._is_open:
             return
         if self.topic in delta.deleted_topics:
@@ -175,7 +183,10 @@ class CoordinatorRuntime(Generic[ShardT]):
             run_in_slices(self._in_each(CoordinatorContext.remove_deleted_topics))
 
     def replica_started(self, topic: str, index: int) -> None:
-        """Load a shard whose replica has started, which can happen after the metadata change."""
+        """Load the coordinator shard of a replica that has just started.
+
+        A replica can start some time after the metadata change that made this broker its leader.
+        """
         if self._is_open and topic == self.topic:
             self._follow_leadership(index)
 

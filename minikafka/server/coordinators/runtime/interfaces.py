@@ -53,7 +53,10 @@ class CoordinatorShard(Protocol):
         ...
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Handle expired timers, for one group per call so that a failed write affects no other."""
+        """Handle expired timers.
+
+        Each call handles only one group, so that a failed write does not affect other groups.
+        """
         ...
 
     def expirable(self) -> list[Any]:
@@ -135,7 +138,9 @@ class BrokerParts(NamedTuple):
 
 
 class CoordinatorConfig(NamedTuple):
-    """The runtime's settings, which each kind of coordinator reads from different configs."""
+    """The settings of a coordinator runtime. Each kind of coordinator has its own broker
+    settings.
+    """
 
     write_timeout_ms: int
     """The maximum time that a response waits for its records to be replicated."""
@@ -144,4 +149,6 @@ class CoordinatorConfig(NamedTuple):
     expiration_interval_ms: int
     """The interval between calls of the shard's `remove_expired`."""
     is_compacted: bool = True
-    """Whether the topic is compacted. If not, every record is replayed, with its offset."""
+    """Whether the coordinator's topic is compacted. If it is not, loading replays every record and
+    passes the record's offset to the shard.
+    """

@@ -55,7 +55,9 @@ class LatestRecords:
 
     def __init__(self) -> None:
         self._entries: dict[bytes | tuple[bytes, ...] | None, Entry] = {}
-        """Records by key, and undecoded batches by all of their bytes except the values."""
+        """The entries to replay. A record is stored under its key. An undecoded batch is stored
+        under its bytes without the record values.
+        """
         self._layouts: dict[tuple[int, int], tuple[list[tuple[int, int]], Struct]] = {}
         """The positions of the values in a batch, by batch length and record count."""
         self._open_transactions: dict[int, list[Record]] = {}
@@ -85,7 +87,12 @@ class LatestRecords:
             entries[record.key] = record
 
     def _keep_whole(self, header: BatchHeader, batch: bytes, records: Sequence[Record]) -> bool:
-        """Try to store a batch with repeated keys undecoded, and return whether that succeeded."""
+        """Try to store a batch without decoding it, in place of an earlier batch with the same
+        keys.
+
+        Return False if its layout differs from that of earlier batches with the same length and
+        record count.
+        """
         size = header.batch_length, header.record_count
         widths = _widths(batch, records)
         if size not in self._layouts:

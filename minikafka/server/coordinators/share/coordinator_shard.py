@@ -83,7 +83,10 @@ class ShareCoordinatorShard:
             self.states.pop(key, None)
 
     def first_needed_offset(self) -> int:
-        """Return the offset of the oldest current snapshot. The log before it can be deleted."""
+        """Return the lowest offset at which the latest snapshot of any share partition is stored.
+
+        The records before that offset are obsolete and can be deleted from the log.
+        """
         offsets = (state.snapshot_offset for state in self.states.values())
         return min(offsets, default=self._next_offset)
 
@@ -107,7 +110,11 @@ class ShareCoordinatorShard:
                 decision.records.append(_next_snapshot(key, state, now))
 
     def _holds_back_pruning(self, state: ShareState) -> bool:
-        """Return whether the log after this state's snapshot must contain obsolete records."""
+        """Return whether a share partition's snapshot keeps obsolete records from being deleted.
+
+        That is the case if the log from the snapshot onwards has more records than there are share
+        partitions.
+        """
         return self._next_offset - state.snapshot_offset > len(self.states)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
@@ -135,7 +142,9 @@ class ShareCoordinatorShard:
         return iter(())
 
     def next_deadline_ms(self) -> int | None:
-        """Return None, because partition leaders handle the lock timeouts."""
+        """Return None, because this shard has no timers. Partition leaders expire acquisition
+        locks.
+        """
         return None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
@@ -216,7 +225,9 @@ class ShareCoordinatorShard:
         decision.records.append(self._record(key, state, update, now))
 
     def summary(self, key: SharePartitionKey) -> ShareState:
-        """Return a share partition's state, or a placeholder with start offset -1."""
+        """Return a share partition's state, or a placeholder with start offset -1 if it has no
+        state.
+        """
         if key.partition < 0:
             raise KafkaError(
                 ErrorCode.INVALID_REQUEST, "The partition id cannot be a negative number."

@@ -55,7 +55,10 @@ def tombstone(key: SharePartitionKey) -> CoordinatorRecord:
 
 
 def update_record(key: SharePartitionKey, snapshot_epoch: int, update: Update) -> CoordinatorRecord:
-    """Build the record of an update that follows the snapshot with `snapshot_epoch`."""
+    """Build the log record for an update to a share partition's state.
+
+    `snapshot_epoch` identifies the snapshot to which the update applies.
+    """
     value = ShareUpdateValue(
         snapshot_epoch=snapshot_epoch,
         leader_epoch=update.leader_epoch,

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
     from uuid import UUID
 
 UNKNOWN: Final = -1
-"""Marks a start offset or count that was never written or that an update leaves unchanged."""
+"""The value of a start offset or count that was never written. In an update, this value leaves the
+field unchanged.
+"""
 
 
 class SharePartitionKey(NamedTuple):

@@ -91,7 +91,9 @@ class TransactionCoordinatorShard:
         """Do nothing, because transactions change only when records are replayed."""
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """Schedule an immediate check for markers that the previous coordinator did not finish."""
+        """Schedule an immediate check for transaction markers that the previous coordinator left
+        unsent.
+        """
         self._next_check_ms = now.monotonic_ms
 
     def waiters(self) -> Iterator[Waiter]:
@@ -105,7 +107,9 @@ class TransactionCoordinatorShard:
         return self._next_check_ms if self._unfinished else None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Abort timed-out transactions and request the markers of those that are ending."""
+        """Abort timed-out transactions, and request markers for transactions whose outcome is
+        decided.
+        """
         if now.monotonic_ms < self._next_check_ms:
             return
         state = self.state
@@ -141,7 +145,7 @@ class TransactionCoordinatorShard:
         """Do nothing, because the shard caches no topic metadata."""
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Do nothing. The sender of markers skips the partitions of deleted topics."""
+        """Do nothing, because the component that sends transaction markers skips deleted topics."""
 
     # -- requests ---------------------------------------------------------------------------------
 
@@ -184,7 +188,10 @@ class TransactionCoordinatorShard:
     def markers_written(
         self, markers: MarkersToWrite, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """Record that all markers are written, and answer `waiter` once that is committed."""
+        """Record that all markers of a transaction are written.
+
+        `waiter` is answered once that record is committed.
+        """
         ending.markers_written(self.state, markers, decision, now)
         decision.answer(waiter, markers)
 
@@ -195,5 +202,5 @@ class TransactionCoordinatorShard:
     def list_transactions(
         self, request: list_transactions.ListTransactionsRequest, wall_ms: int
     ) -> Iterator[list_transactions.TransactionState]:
-        """List this shard's transactions as they are when the iteration starts."""
+        """List this shard's transactions, using their state at the start of the iteration."""
         return descriptions.list_matching(self.state, request, wall_ms)

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.transaction.state import TransactionsState
 
 STATES = frozenset(state.label for state in TransactionState) | {"Dead", "PrepareEpochFence"}
-"""The state names that a filter may use, including two that only Kafka's coordinator defines."""
+"""The transaction states that a ListTransactions filter may name. Two of them exist only in Apache
+Kafka's coordinator.
+"""
 
 
 def describe(

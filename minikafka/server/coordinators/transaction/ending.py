@@ -1,4 +1,4 @@
-"""Commits and aborts transactions, on EndTxn, on fencing by a new producer or on a timeout.
+"""Ends a transaction when its producer sends EndTxn, is fenced by a new producer or times out.
 
 The coordinator first writes the outcome (PrepareCommit or PrepareAbort), which is then final. Next
 it sends a marker to every partition. The transaction is complete when all markers are written.
@@ -65,10 +65,11 @@ def end_transaction(
 
 
 def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
-    """Validate a version 1 EndTxn. Return True if it is new and False if it is a retry.
+    """Validate an EndTxn request under transaction version 1.
 
-    A delayed request can end the *next* transaction, because the epoch has not changed. Version 2
-    was designed to prevent that.
+    Return True if the request is new and False if it is a retry. In this version the producer epoch
+    does not change between transactions, so a delayed request can end the *next* transaction.
+    Version 2 was designed to prevent that.
     """
     if transaction.producer_id != request.producer_id:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
@@ -81,9 +82,10 @@ def _is_new_end_v1(transaction: Transaction, request: EndTxnRequest) -> bool:
 
 
 def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
-    """Validate a version 2 EndTxn. Return True if it is new and False if it is a retry.
+    """Validate an EndTxn request under transaction version 2.
 
-    Every EndTxn increases the epoch, so a retry is recognized by its older epoch.
+    Return True if the request is new and False if it is a retry. Every EndTxn increases the
+    producer epoch, so a retry is recognized by its older epoch.
     """
     is_former_producer = (
         transaction.producer_id != request.producer_id == transaction.previous_producer_id
@@ -108,10 +110,10 @@ def _is_new_end_v2(transaction: Transaction, request: EndTxnRequest) -> bool:
 
 
 def _check_outcome(transaction: Transaction, request: EndTxnRequest) -> None:
-    """Accept a retried EndTxn if the transaction completed with the requested outcome.
+    """Check that the transaction has completed with the outcome that a retried EndTxn requests.
 
-    Raises CONCURRENT_TRANSACTIONS while its markers are being written, and INVALID_TXN_STATE
-    otherwise.
+    Raises CONCURRENT_TRANSACTIONS if the markers for that outcome are still being written, and
+    INVALID_TXN_STATE if the transaction is in any other state.
     """
     prepared = _PREPARE[request.committed]
     if transaction.state == prepared:

@@ -91,10 +91,11 @@ def _next_epoch(
     transaction: Transaction,
     request: InitProducerIdRequest,
 ) -> Transaction | None:
-    """Return the transaction with the next epoch, or with a new producer id if epochs ran out.
+    """Return a copy of the transaction's state with the next producer epoch.
 
-    Return None for a retry of a request that has already been applied. Raises
-    COORDINATOR_LOAD_IN_PROGRESS or PRODUCER_FENCED.
+    If the producer id has no epochs left, the copy gets a new producer id. Return None for a retry
+    of a request that has already been applied. Raises COORDINATOR_LOAD_IN_PROGRESS or
+    PRODUCER_FENCED.
     """
     epoch, expected = transaction.producer_epoch, request.producer_epoch
     if epoch == NO_PRODUCER_EPOCH:

@@ -55,7 +55,10 @@ def verify_partitions(
 def _require_transaction(
     state: TransactionsState, transactional_id: str, producer_id: int, producer_epoch: int
 ) -> Transaction:
-    """Return the transaction after checking that this producer owns it and it is not ending."""
+    """Return the transaction, after checking that this producer owns it.
+
+    Also check that the transaction is not being committed or aborted.
+    """
     transaction = state.transactions.get(transactional_id)
     if transaction is None:
         raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)

@@ -17,7 +17,9 @@ NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1
 EPOCH_MAX = 32767
 LAST_USABLE_EPOCH = EPOCH_MAX - 1
-"""The highest epoch that a producer receives. `EPOCH_MAX` is reserved for its final markers."""
+"""The highest epoch that a producer receives. `EPOCH_MAX` is reserved for the markers that end the
+last transaction of a producer id.
+"""
 
 
 class TransactionState(IntEnum):

@@ -10,14 +10,15 @@ class LeastLoaded:
     """A heap of members ordered by load. Ties go to the member that was listed first."""
 
     def __init__(self, loads: Iterable[tuple[str, int]]) -> None:
-        """`loads` contains pairs of a member id and that member's initial load."""
+        """Build the heap from `loads`, which contains (member id, initial load) pairs."""
         self._heap = [(load, rank, member_id) for rank, (member_id, load) in enumerate(loads)]
         heapify(self._heap)
 
     def take(self, fits: Callable[[str], bool] = lambda _: True) -> str:
-        """Return the least loaded member for which `fits` is true, and add one to its load.
+        """Return the least loaded member for which `fits` is true, and add one to that member's
+        load.
 
-        At least one member must fit.
+        `fits` must be true for at least one member.
         """
         passed = []
         while not fits(self._heap[0][2]):

@@ -29,4 +29,4 @@ class SubscribedTopic(NamedTuple):
 
 TopicPartitions: TypeAlias = dict[UUID, list[int]]
 Assignment: TypeAlias = dict[str, TopicPartitions]
-"""The sorted partitions of each member, by member id. Every member has an entry."""
+"""The result of an assignor, which maps every member's id to its sorted partitions."""

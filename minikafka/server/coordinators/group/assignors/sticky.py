@@ -15,7 +15,8 @@ from typing import NamedTuple, TypeAlias
 from minikafka.server.coordinators.group.assignors.least_loaded import LeastLoaded
 
 Task: TypeAlias = tuple[int, str]
-"""A partition and a subtopology id. The partition is first, so sorting interleaves subtopologies.
+"""A task, written as a (partition index, subtopology id) pair. The partition index comes first, so
+that a sorted list of tasks alternates between the subtopologies.
 """
 
 
@@ -92,10 +93,11 @@ def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wan
 
 
 def _loads(members: Threads) -> Iterable[tuple[str, int]]:
-    """Return each member's task count, in the order in which ties are broken.
+    """Return (member id, task count) pairs, in the order that decides between equally loaded
+    members.
 
-    The order interleaves the processes in proportion to their size. Within a process, the most
-    loaded members come first.
+    The order alternates between the client processes, in proportion to their numbers of members.
+    Within a process, the members with the most tasks come first.
     """
     loads = {key: len(each.active) + len(each.standby) for key, each in members.items()}
     sizes = Counter(each.process_id for each in members.values())

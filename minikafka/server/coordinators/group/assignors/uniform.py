@@ -48,7 +48,7 @@ def _by_topic(partitions: list[Partition]) -> dict[UUID, list[int]]:
 
 
 def _retainable(member: Subscriber, topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partition]:
-    """Yield the member's previous partitions that it may still keep, in ascending order."""
+    """Yield the partitions of a member's previous target that it can keep, in ascending order."""
     for topic_id in sorted(member.assigned.keys() & wanted):
         for index in sorted(member.assigned[topic_id]):
             if index < topics[topic_id].partition_count:
@@ -69,8 +69,9 @@ def _assign_homogeneous(
 ) -> list[list[Partition]]:
     """Assign partitions to members that all subscribe to the same topics.
 
-    Each member keeps its previous partitions up to its quota, or one more if the count does not
-    divide evenly. The unassigned partitions then fill up the remaining quotas.
+    A member's quota is the number of partitions divided by the number of members. If there is a
+    remainder, some members get one extra partition. Each member keeps its previous partitions up to
+    its quota. The unassigned partitions then go to the members that are below their quota.
     """
     free = dict.fromkeys(_all_partitions(topics, wanted))
     quota, odd_count = divmod(len(free), len(members))
@@ -109,7 +110,9 @@ def _fill_by_rack(
     free: dict[Partition, None],
     quota: int,
 ) -> None:
-    """Fill each member's quota with unassigned partitions that have a replica in its rack."""
+    """Give each member unassigned partitions that have a replica in its rack, up to its fair
+    share.
+    """
     by_rack: dict[str, list[Partition]] = {}
     for partition in reversed(free):
         racks = topics[partition[0]].racks

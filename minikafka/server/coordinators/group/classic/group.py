@@ -69,14 +69,18 @@ class ClassicGroup:
         self.static_members: dict[str, str] = {}
         """The member id of each static member, by instance id."""
         self.pending_join_members: dict[str, None] = {}
-        """Member ids that were returned with MEMBER_ID_REQUIRED and have not joined (KIP-394)."""
+        """The member ids that the coordinator has returned with MEMBER_ID_REQUIRED, and with which
+        no client has joined yet (KIP-394).
+        """
         self.pending_sync_members: dict[str, None] = {}
         """The members of this generation that have not sent SyncGroup yet."""
         self.joined_count = 0
         self.is_initial_rebalance = False
         self.new_member_added = False
         self.remaining_delay_ms = 0
-        """The time by which new members can still extend the initial rebalance delay."""
+        """The remaining time, in ms, by which the arrival of new members can extend the group's
+        first rebalance.
+        """
         self._supporters: dict[str, int] = {}
         self._topics: frozenset[str] | None = frozenset()
 
@@ -117,7 +121,10 @@ class ClassicGroup:
         self._count(member.protocols, 1)
 
     def remove(self, member_id: str) -> Member | None:
-        """Remove a member and return it, if it exists. The caller answers its pending requests."""
+        """Remove a member and return it, if it exists.
+
+        The caller must answer the member's pending JoinGroup and SyncGroup requests.
+        """
         self.pending_join_members.pop(member_id, None)
         self.pending_sync_members.pop(member_id, None)
         member = self.members.pop(member_id, None)
@@ -135,7 +142,11 @@ class ClassicGroup:
         return member
 
     def replace_member_id(self, member: Member, member_id: str) -> None:
-        """Give a restarted static member its new id, keeping its position and leader role."""
+        """Give a restarted static member its new member id.
+
+        The member keeps its position in the member list, and remains the group leader if it was the
+        leader.
+        """
         assert member.instance_id is not None
         self.members = {
             (member_id if each is member else each.member_id): each

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
-"""How long a new member's first JoinGroup may wait. The member cannot send heartbeats meanwhile."""
+"""The maximum time for which a new member's first JoinGroup request may wait. The member cannot
+send heartbeats during that time.
+"""
 _MEMBER_ID_REQUIRED_SINCE = 4
 _SKIP_ASSIGNMENT_SINCE = 9
 
@@ -51,7 +53,9 @@ class JoinAttempt:
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The requested rebalance timeout, or the session timeout in v0, which has only that."""
+        """The rebalance timeout of the request. JoinGroup v0 has none, so its session timeout is
+        used.
+        """
         asked_ms = self.request.rebalance_timeout_ms
         return self.request.session_timeout_ms if asked_ms == -1 else asked_ms
 

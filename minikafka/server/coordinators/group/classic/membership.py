@@ -85,7 +85,10 @@ def _leave(
     identity: MemberIdentity,
     decision: Decision,
 ) -> MemberResponse:
-    """Remove one member and return its result. A static member may be named by instance id only."""
+    """Remove one member of a LeaveGroup request, and return the response entry for that member.
+
+    The request may identify a static member by its instance id alone.
+    """
     result = MemberResponse(
         member_id=identity.member_id, group_instance_id=identity.group_instance_id
     )

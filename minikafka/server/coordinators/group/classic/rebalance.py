@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 def prepare_rebalance_or_complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Start a rebalance after a membership change, or complete the current one if all have joined.
+    """Start a rebalance after a membership change, or complete the rebalance in progress.
 
-    The first rebalance of an empty group always waits for the initial delay, so that more members
-    can join.
+    A rebalance in progress is completed if all members have joined. The first rebalance of an empty
+    group waits for `group.initial.rebalance.delay.ms`, so that more members can join.
     """
     if not group.is_preparing:
         prepare(state, group, decision, now)
@@ -123,7 +123,10 @@ def complete_join(
 
 
 def _leader_has_joined(group: ClassicGroup) -> bool:
-    """Return whether the leader has rejoined, after promoting a rejoined member if necessary."""
+    """Return whether the group has a leader that has rejoined in this rebalance.
+
+    If the current leader has not rejoined but another member has, that member becomes the leader.
+    """
     leader = group.members.get(group.leader or "")
     if leader is not None and leader.join_waiter is not None:
         return True

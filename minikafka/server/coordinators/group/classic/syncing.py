@@ -79,7 +79,10 @@ def _propagate_assignment(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Send each waiting member its assignment. The group becomes stable when its record replays."""
+    """Send each member that waits for a SyncGroup response its assignment.
+
+    The group becomes stable when the record that stores the assignments is replayed.
+    """
     for member in group.members.values():
         waiter, member.sync_waiter = member.sync_waiter, None
         if waiter is not None:

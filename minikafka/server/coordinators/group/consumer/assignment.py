@@ -25,7 +25,10 @@ ASSIGNORS: dict[str, Callable[..., dict[str, dict[UUID, list[int]]]]] = {
 
 
 def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
-    """Return the assignor that most members prefer, or the first offered one if none has a vote."""
+    """Return the assignor in `offered` that the largest number of members prefer.
+
+    If no member prefers any of them, return the first assignor in `offered`.
+    """
     votes = dict.fromkeys(offered, 0)
     for member in group.members.values():
         preferred = member.metadata.server_assignor

@@ -255,7 +255,11 @@ def leave(
     decision: Decision,
     now: CurrentTime,
 ) -> list[MemberResponse]:
-    """Remove the listed members, of either protocol, in one step and return a result for each."""
+    """Handle a LeaveGroup request by removing all listed members in one step.
+
+    The members may use the classic protocol or the consumer protocol. Each member gets its own
+    result.
+    """
     results: list[MemberResponse] = []
     leaving: dict[str, None] = {}
     for identity in wanted:

@@ -67,7 +67,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     # -- subscriptions ----------------------------------------------------------------------------
 
     def subscribed_topics(self, member: ConsumerMember) -> frozenset[str]:
-        """Return the topics that a member subscribes to by name or pattern, existing or not."""
+        """Return the topics that a member subscribes to by name or by pattern.
+
+        The result can include topics that do not exist.
+        """
         metadata = member.metadata
         names = frozenset(metadata.subscribed_topic_names)
         resolved = self.patterns.get(metadata.subscribed_topic_regex or "")

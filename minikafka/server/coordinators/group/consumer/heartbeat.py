@@ -94,9 +94,10 @@ def heartbeat(
 def _draft(
     state: GroupsState, request: ConsumerGroupHeartbeatRequest, decision: Decision
 ) -> GroupDraft[ConsumerGroup]:
-    """Return a draft of the group. A joining member creates the group or upgrades a classic group.
+    """Return a `GroupDraft` in which to collect the changes that a heartbeat makes to its group.
 
-    Raises GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED.
+    If the member is joining, a missing group is created, and a classic group is upgraded to a
+    consumer group. Raises GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED.
     """
     if request.member_epoch or request.group_id in state.modern_groups:
         group = state.require(ConsumerGroup, request.group_id)
@@ -182,7 +183,10 @@ def _is_metadata_unchanged(
 
 
 def _is_full_request(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Return whether the heartbeat has all fields, so the response must include the assignment."""
+    """Return whether the heartbeat joins the group or repeats all of the member's fields.
+
+    The response to such a heartbeat must include the member's assignment.
+    """
     subscribes = (
         request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     )

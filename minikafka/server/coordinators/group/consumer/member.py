@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     )
 
 LEAVE_GROUP_STATIC_EPOCH = -2
-"""The epoch with which a static member leaves temporarily, and which it has until it returns."""
+"""The special member epoch that a static member sends to leave its group temporarily. The member
+keeps this epoch until it rejoins.
+"""
 
 
 class ConsumerMember(ModernMember):

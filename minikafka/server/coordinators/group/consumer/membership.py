@@ -45,9 +45,10 @@ def update_member(
     caller: Caller,
     now: CurrentTime,
 ) -> ConsumerMember:
-    """Update a member's metadata, advance its assignment and return the updated member.
+    """Update a member's metadata and move the member towards its target assignment.
 
-    This starts a new group epoch and computes a new target assignment if necessary.
+    This starts a new group epoch and computes a new target assignment if necessary. Return the
+    updated member.
     """
     resubscribes = _set_metadata(draft, member_id, metadata)
     search_if_due(state, draft.group, metadata.subscribed_topic_regex, caller, now)
@@ -70,7 +71,8 @@ def _set_metadata(
 ) -> bool:
     """Store a member's metadata and return whether its subscribed topics have changed.
 
-    While a new pattern is unresolved, only the lists of topic names are compared.
+    If the member has a new pattern that has not been matched against the topics yet, only the
+    topics that it subscribes to by name are compared.
     """
     before = draft.group.members.get(member_id)
     if not draft.set_metadata(member_id, metadata):
@@ -99,7 +101,10 @@ def replace_static_member(
 def remove_members(
     state: GroupsState, draft: GroupDraft[ConsumerGroup], member_ids: Collection[str]
 ) -> None:
-    """Remove members and the patterns that only they used, and start a new group epoch."""
+    """Remove members from a consumer group, and start a new group epoch.
+
+    Subscription patterns that no remaining member uses are removed too.
+    """
     for member_id in member_ids:
         draft.remove_member(member_id)
     forget_unused(draft)

@@ -109,7 +109,10 @@ def _fail_pending_requests(group: ClassicGroup, decision: Decision) -> None:
 def _convert_member(
     state: GroupsState, draft: GroupDraft[ConsumerGroup], group: ClassicGroup, member: Member
 ) -> None:
-    """Add a classic member to the draft, with its partitions as current and target assignment."""
+    """Add a classic member to the consumer group that replaces its classic group.
+
+    The member's partitions become both its current assignment and its target assignment.
+    """
     subscription = read_subscription(member.protocols[0][1])
     assert subscription is not None, "_require_upgradable has validated all subscriptions"
     metadata = ConsumerGroupMemberMetadataValue(
@@ -166,7 +169,11 @@ def remove_members(
 def is_downgrade(
     state: GroupsState, group: ConsumerGroup, leaving: Collection[str], joining: int = 0
 ) -> bool:
-    """Return whether removing `leaving` and adding `joining` classic members downgrades a group."""
+    """Return whether a membership change turns a consumer group into a classic group.
+
+    `leaving` holds the ids of the members that leave, and `joining` is the number of classic
+    members that join.
+    """
     staying = [each for each in group.members.values() if each.member_id not in leaving]
     size = len(staying) + joining
     return (
@@ -183,7 +190,7 @@ def downgrade(
     decision: Decision,
     now: CurrentTime,
 ) -> ClassicGroup:
-    """Convert the group to a stable classic group of its remaining classic members."""
+    """Convert a consumer group to a stable classic group that has the remaining classic members."""
     classic = ClassicGroup(group.group_id, now.wall_ms)
     for member in group.members.values():
         if member.member_id in leaving:

@@ -40,7 +40,7 @@ class PatternSearch:
         self._pieces = self._match_all(names)
 
     def advance(self) -> bool:
-        """Run one step of the search and return whether `found` is now complete."""
+        """Match some more topic names, and return whether the result in `found` is now complete."""
         effort = 0
         for instruction_count in self._pieces:
             effort += instruction_count

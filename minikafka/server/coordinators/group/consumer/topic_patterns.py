@@ -34,7 +34,7 @@ _UNKNOWN_VERSION = -1
 def search_if_due(
     state: GroupsState, group: ConsumerGroup, pattern: str | None, caller: Caller, now: CurrentTime
 ) -> None:
-    """Start a search if the member's `pattern` is new or its last result may be out of date."""
+    """Start a search for matching topics if `pattern` is new or its last result may be outdated."""
     if not pattern or state.timer.due((PATTERNS, group.group_id)) is not None:
         return
     last = state.searches.get(group.group_id)
@@ -53,14 +53,17 @@ def search_if_due(
 
 
 def _schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
-    """Schedule the next step of the search for a later event loop iteration."""
+    """Schedule the next step of a search for matching topics for a later event loop iteration."""
     state.timer.schedule((PATTERNS, group_id), now.monotonic_ms + 1)
 
 
 def continue_search(
     state: GroupsState, group_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Run the next step of a search. If the final result has changed, start a new group epoch."""
+    """Run the next step of a search for the topics that match a group's patterns.
+
+    If the search finishes and the matching topics have changed, start a new group epoch.
+    """
     group, search = state.find(ConsumerGroup, group_id), state.searches.get(group_id)
     if group is None or search is None:
         return
@@ -84,7 +87,7 @@ def continue_search(
 
 
 def forget_unused(draft: GroupDraft[ConsumerGroup]) -> None:
-    """Delete the stored results of patterns that no member subscribes to."""
+    """Delete the stored list of matching topics for each pattern that no member subscribes to."""
     group = draft.group
     if group.patterns:
         for pattern in sorted(group.patterns.keys() - group.used_patterns()):

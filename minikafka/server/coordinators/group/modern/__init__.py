@@ -1,4 +1,4 @@
-"""The base of consumer, share and streams groups, whose assignment the coordinator computes.
+"""The base of the modern groups (consumer, share and streams), which the coordinator assigns.
 
 `group` and `member` hold the state, all of which is stored in the log. `kind` defines the record
 types and configs of each kind of group, and `group_draft` collects the records of one operation.

@@ -39,7 +39,11 @@ NOT_CHECKED = -1
 
 
 class ModernGroup(Generic[MemberT]):
-    """The state of one modern group. Dictionary values are never mutated, so copies are shallow."""
+    """The state of one consumer, share or streams group.
+
+    The values in the group's dictionaries are never modified, so a shallow copy of the group is
+    enough.
+    """
 
     __slots__ = (
         "assignment_epoch",
@@ -69,7 +73,9 @@ class ModernGroup(Generic[MemberT]):
         self.targets: dict[str, Target] = {}
         """The target assignment of each member, by member id."""
         self.owners: dict[Hashable, str] = {}
-        """The member that holds each of the `claims`, including those that it has yet to revoke."""
+        """Maps each key that `claims` returns, such as a partition, to the id of the member that
+        owns it. A member still owns a partition that it has been asked to revoke.
+        """
 
     def copy(self) -> Self:
         """Return a copy of the group that can be changed without affecting the original."""
@@ -119,17 +125,22 @@ class ModernGroup(Generic[MemberT]):
         return topics.metadata_hash(self.all_subscribed_topics())
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """Return the key under which assignments list the partitions of a topic."""
+        """Return the key under which assignments list the partitions of a topic: here, the topic
+        id.
+        """
         return topic_id
 
     # -- ownership --------------------------------------------------------------------------------
 
     def claims(self, member: MemberT, source: Source, index: int) -> Iterable[Hashable]:
-        """Return the keys that a member holds exclusively while it owns the given partition."""
+        """Return the keys that `member` reserves for itself while it owns the given partition.
+
+        No two members may reserve the same key. By default, the only key is the partition itself.
+        """
         return ((source, index),)
 
     def is_free_for(self, member: MemberT, source: Source, index: int) -> bool:
-        """Return whether the member can take the partition without conflicting with another."""
+        """Return whether `member` can take the partition without a conflict with another member."""
         own = member.member_id
         return all(self.owners.get(each, own) == own for each in self.claims(member, source, index))
 

@@ -1,4 +1,6 @@
-"""Collects the changes that one operation makes to a modern group before they are written."""
+"""Collects one operation's changes to a consumer, share or streams group before they are
+written.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ class GroupDraft(Generic[GroupT]):
         self._is_copy = False
 
     def write(self, record: CoordinatorRecord) -> None:
-        """Add a record to the decision and apply it to the draft."""
+        """Add a record to the coordinator's decision, and apply the record to this preview of the
+        group.
+        """
         if not self._is_copy:
             self.group = self.group.copy()
             self._is_copy = True

@@ -1,4 +1,4 @@
-"""Describes a kind of modern group by its config names and record types."""
+"""Defines the config names and record types in which consumer, share and streams groups differ."""
 
 from __future__ import annotations
 
@@ -12,7 +12,12 @@ if TYPE_CHECKING:
 
 
 class RecordTypes(NamedTuple):
-    """The key and value types of the five common records, with converters for assignments."""
+    """The classes of the log records that consumer, share and streams groups each have.
+
+    The five records hold the group epoch, a member's metadata, the assignment epoch, a member's
+    target assignment and a member's current assignment. The `read_*` and `write_*` functions
+    convert assignments from and to record values.
+    """
 
     epoch_key: type[Any]
     epoch_value: type[Any]

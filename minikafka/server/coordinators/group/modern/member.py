@@ -1,6 +1,7 @@
-"""The state of a member of a modern group: its metadata and its current assignment.
+"""The state of a member of a consumer, share or streams group.
 
-Both are treated as immutable. A record replaces one of them as a whole.
+The state consists of the member's metadata and its current assignment. Neither part is modified in
+place: a log record replaces a part as a whole.
 """
 
 from __future__ import annotations
@@ -11,19 +12,23 @@ from enum import IntEnum
 from typing import Any, Final, NamedTuple, TypeAlias
 
 Source: TypeAlias = Any
-"""The key that partitions are listed under: a topic id, or a streams task role and subtopology."""
+"""The key under which an assignment lists partitions. It is a topic id, or in a streams group a
+(task role, subtopology id) pair.
+"""
 Target: TypeAlias = dict[Source, list[int]]
 """One member's part of the target assignment."""
 Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
-"""The member epoch at which each partition was assigned, by source and partition."""
+"""Maps each topic id (or other `Source`) and partition index to the member epoch at which the
+partition was assigned.
+"""
 
 _NO_PARTITIONS: Final[Mapping[Source, Mapping[int, int]]] = {}
 
 
 def with_epochs(indexes: Sequence[int], epochs: Sequence[int] | None = None) -> dict[int, int]:
-    """Map each partition of a record to the epoch at which it was assigned.
+    """Map each partition in an assignment record to the member epoch at which it was assigned.
 
-    Records from before Kafka 4.3 have no such epochs, so 0 is used.
+    Records written before Kafka 4.3 have no such epochs, so their partitions get epoch 0.
     """
     return dict(zip(indexes, epochs, strict=True)) if epochs else dict.fromkeys(indexes, 0)
 
@@ -39,7 +44,10 @@ class MemberState(IntEnum):
 
     @classmethod
     def _missing_(cls, value: object) -> MemberState:
-        """Treat a state from a newer version as unreconciled, so the next heartbeat resolves it."""
+        """Treat an unknown state, which a newer broker version wrote, as not yet reconciled.
+
+        The member's next heartbeat then computes its actual state.
+        """
         return cls.UNRELEASED_PARTITIONS
 
 
@@ -48,13 +56,18 @@ class CurrentAssignment(NamedTuple):
 
     epoch: int = 0
     previous_epoch: int = -1
-    """The epoch that the member still sends if it missed the last response."""
+    """The member's previous epoch, which the member still sends if it missed the last heartbeat
+    response.
+    """
     state: MemberState = MemberState.STABLE
     partitions: Partitions = _NO_PARTITIONS
     revoking: Partitions = _NO_PARTITIONS
 
     def partitions_at_epoch_zero(self) -> Partitions:
-        """Return the partitions with assignment epoch 0, for a static member (KIP-1251)."""
+        """Return the assigned partitions with the epoch of each partition's assignment reset to 0.
+
+        This form is used for static members (KIP-1251).
+        """
         return {source: dict.fromkeys(held, 0) for source, held in self.partitions.items()}
 
     def has_same_partitions(self, other: CurrentAssignment) -> bool:
@@ -73,7 +86,9 @@ class CurrentAssignment(NamedTuple):
                     yield source, index
 
     def held_by_source(self) -> dict[Source, list[int]]:
-        """Return the partitions that the member owns or has yet to revoke, grouped by source."""
+        """Return the partitions that the member owns or has yet to revoke, by topic id or other
+        `Source`.
+        """
         found: dict[Source, list[int]] = {}
         for source, index in self.held():
             found.setdefault(source, []).append(index)
@@ -89,7 +104,10 @@ class CurrentAssignment(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ModernMember:
-    """A member of a modern group. `metadata` is a record's value and must not be modified."""
+    """A member of a consumer, share or streams group.
+
+    `metadata` is the value of a log record and must not be modified.
+    """
 
     member_id: str
     metadata: Any
@@ -111,6 +129,8 @@ class ModernMember:
         return self.own_session_timeout_ms is not None
 
     def has_reached(self, assignment_epoch: int) -> bool:
-        """Return whether the member is fully reconciled with the given assignment epoch."""
+        """Return whether the member has reached its target assignment for the given assignment
+        epoch.
+        """
         assignment = self.assignment
         return assignment.state is MemberState.STABLE and assignment.epoch == assignment_epoch

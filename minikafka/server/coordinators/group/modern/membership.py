@@ -1,4 +1,4 @@
-"""Membership changes in modern groups, and the epochs and assignments that result from them.
+"""Membership changes in consumer, share and streams groups, and the resulting assignments.
 
 A change of subscriptions or topics starts a new group epoch. Once a new target assignment is due,
 the next heartbeat from any member computes it. Each member then moves towards its target with its
@@ -95,7 +95,10 @@ def set_assignment(
     assignment: CurrentAssignment,
     now: CurrentTime,
 ) -> None:
-    """Record a member's new assignment, and start its rebalance timeout if it must revoke."""
+    """Record a member's new assignment.
+
+    If the member must revoke partitions, also start its rebalance timeout.
+    """
     if assignment is member.assignment or assignment == member.assignment:
         return
     draft.set_assignment(member.member_id, assignment)

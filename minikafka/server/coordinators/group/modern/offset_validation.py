@@ -1,4 +1,4 @@
-"""Validates the member id and epoch of offset commits and fetches for modern groups."""
+"""Validates the member id and epoch when a consumer or streams group commits or fetches offsets."""
 
 from __future__ import annotations
 
@@ -48,9 +48,10 @@ _NEVER = 1 << 31  # Greater than any epoch.
 
 
 def _assigned_at(member: ModernMember, source: Source, index: int) -> int:
-    """Return the epoch at which a partition was assigned to the member, or `_NEVER`.
+    """Return the member epoch at which a partition was assigned to the member.
 
-    Partitions that are being revoked count too, because members commit during revocation.
+    Return `_NEVER` if the member does not own the partition. A partition that is being revoked
+    still counts as owned, because members commit during revocation.
     """
     held = member.assignment.partitions, member.assignment.revoking
     return min(each.get(source, {}).get(index, _NEVER) for each in held)

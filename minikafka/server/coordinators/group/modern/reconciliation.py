@@ -16,7 +16,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.modern.member import Partitions, Source, Target
 
 Owned: TypeAlias = "Mapping[Source, Collection[int]] | None"
-"""The partitions that a member reports owning, or None if they have not changed."""
+"""The partitions that a member reports as owned in its heartbeat. None means that they have not
+changed since the previous heartbeat.
+"""
 
 
 def reconcile(
@@ -93,7 +95,10 @@ def _split(
 
 
 def _owns_any(owned: Owned, partitions: Partitions) -> bool:
-    """Return whether the member still owns any of the partitions. `owned=None` means all."""
+    """Return whether the member still owns any partition in `partitions`.
+
+    If `owned` is None, the member has reported no change, so it is assumed to own all of them.
+    """
     if owned is None:
         return bool(partitions)
     return any(

@@ -1,4 +1,4 @@
-"""Decides when a modern group needs a new target assignment, and records the assignment."""
+"""Decides when a consumer, share or streams group needs a new target assignment, and records it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ if TYPE_CHECKING:
 
 
 def is_due(state: GroupsState, group: ModernGroup[Any], now: CurrentTime) -> bool:
-    """Return whether the target assignment is outdated and the assignment interval has passed."""
+    """Return whether the group needs a new target assignment now.
+
+    That is the case if the group epoch has advanced and the configured minimum interval since the
+    last assignment has passed.
+    """
     if group.epoch <= group.assignment_epoch:
         return False
     interval_ms = state.configs.number(group.group_id, group.kind.assignment_interval_key)

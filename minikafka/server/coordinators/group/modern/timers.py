@@ -1,4 +1,4 @@
-"""The session and rebalance timeouts of members of modern groups.
+"""The session and rebalance timeouts of the members of consumer, share and streams groups.
 
 A timer is not cancelled when the member meets its deadline. Instead, the member's state is checked
 when the timer fires. A failed append therefore never leaves a member without a timer.
@@ -34,9 +34,10 @@ def watch_members(state: GroupsState, group: ModernGroup[Any], now_ms: int) -> N
 def overdue_members(
     state: GroupsState, group: ModernGroup[Any], expired: Key, decision: Decision, now_ms: int
 ) -> dict[str, None]:
-    """Return the members that have missed the deadline `expired` or any other deadline.
+    """Return the members of `group` whose session timeout or rebalance timeout has expired.
 
-    They are removed together, so that the group epoch increases only once.
+    `expired` is the key of the timer that has just fired. The caller removes all these members
+    together, so that the group epoch increases only once.
     """
     overdue: dict[str, None] = {}
     for member_id, member in group.members.items():

@@ -67,7 +67,11 @@ class OffsetWriter(NamedTuple):
         topic_id: UUID,
         partition: OffsetCommitRequestPartition | TxnOffsetCommitRequestPartition,
     ) -> int:
-        """Add one partition's offset record. Return NONE or OFFSET_METADATA_TOO_LARGE as a code."""
+        """Add the record that commits one partition's offset, and return the partition's error
+        code.
+
+        The code is NONE, or OFFSET_METADATA_TOO_LARGE if the commit is rejected.
+        """
         metadata = partition.committed_metadata or ""
         # Despite its name, the limit counts UTF-16 code units, as Java does.
         length = len(metadata.encode("utf-16-le", "surrogatepass")) // 2 if metadata else 0

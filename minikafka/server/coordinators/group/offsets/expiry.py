@@ -33,7 +33,10 @@ _MS_PER_MINUTE = 60_000
 def expire_offsets(
     state: GroupsState, group_ids: Iterable[str], decision: Decision, now: CurrentTime
 ) -> None:
-    """Add tombstones for the given groups' expired offsets and for groups left empty."""
+    """Add tombstones for the expired offsets of the given groups.
+
+    A group that is left with neither members nor offsets gets a tombstone too.
+    """
     for group_id in group_ids:
         if any(state.pending_offsets.partitions(group_id)):
             continue
@@ -55,7 +58,10 @@ def _expire_group(
 def _expire_modern_group(
     state: GroupsState, group: ModernGroup[Any], decision: Decision, now: CurrentTime
 ) -> None:
-    """Expire a modern group's offsets by commit time, except those of subscribed topics."""
+    """Expire the offsets that a consumer or streams group committed too long ago.
+
+    The offsets of topics that a member still subscribes to are kept.
+    """
     used = group.all_subscribed_topics()
 
     def retained_since(topic: str, value: OffsetCommitValue) -> int | None:
@@ -93,7 +99,10 @@ def _expire(
 
 
 def _retained_since(group: ClassicGroup, topic: str, value: OffsetCommitValue) -> int | None:
-    """Return the wall clock time at which an offset's retention began, or None if it is in use."""
+    """Return the wall clock time at which an offset's retention period began.
+
+    Return None if the group still uses the offset, so that it cannot expire.
+    """
     if group.protocol_type is None:
         return value.commit_timestamp
     if group.state is GroupState.EMPTY:

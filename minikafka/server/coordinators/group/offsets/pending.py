@@ -16,7 +16,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CoordinatorRecord
 
 _Commits = dict[int, "CoordinatorRecord | None"]
-"""A partition's pending commits by producer id, in log order. A superseded commit is None."""
+"""The offset commits of open transactions for one partition, by producer id and in log order. The
+value is None if a later commit has superseded that producer's commit.
+"""
 
 
 class PendingOffsets:

@@ -81,7 +81,10 @@ def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
 def _check_modern_group_member(
     group: ModernGroup[Any], request: TxnOffsetCommitRequest, ids: dict[str, UUID]
 ) -> None:
-    """Check that the request's consumer, if any, may commit these partitions in a modern group."""
+    """Check that the consumer named in a TxnOffsetCommit request may commit these partitions.
+
+    This check applies to consumer and streams groups, and only if the request names a consumer.
+    """
     require_offsets(group)
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return

@@ -53,7 +53,11 @@ class PartitionStates(NamedTuple):
         return any(topics.name(topic_id) is None for topic_id in self.topic_ids)
 
     def record(self, group_id: str, topics: TopicsView) -> CoordinatorRecord:
-        """Build the log record, omitting deleted topics, which the share coordinator cleans up."""
+        """Build the log record that stores these partition states.
+
+        Deleted topics are omitted, because the share coordinator removes their state without being
+        asked.
+        """
 
         def listed(partitions: PartitionSets) -> list[TopicPartitionsInfo]:
             return [
@@ -99,12 +103,16 @@ class ShareGroup(ModernGroup[ModernMember]):
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
 
     def hash_topics(self, topics: TopicsView) -> int:
-        """Hash the topics and their initialized partition counts, so both start a new epoch."""
+        """Return a hash of the subscribed topics' metadata and their numbers of initialized
+        partitions.
+
+        A change to either one therefore starts a new group epoch.
+        """
         counts = [len(indexes) for indexes in self.assignable(topics).values()]
         return topics.metadata_hash(self.all_subscribed_topics(), counts)
 
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
-        """Return no claims, because the members of a share group do not own partitions."""
+        """Return an empty result, because share group members do not own partitions exclusively."""
         return ()
 
     def replay(self, record: CoordinatorRecord) -> None:

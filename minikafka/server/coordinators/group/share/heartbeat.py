@@ -41,7 +41,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 _OWNS_NOTHING: Final[Mapping[UUID, list[int]]] = {}
-"""Share group members own no partitions exclusively, so they never wait for a revocation."""
+"""The empty set of partitions that a share group member owns exclusively. Because it is empty, no
+member ever waits for another member to revoke a partition.
+"""
 
 
 def heartbeat(

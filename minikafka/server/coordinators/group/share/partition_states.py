@@ -55,11 +55,11 @@ def request_initialization(
 
 
 def awaited(group: ShareGroup) -> Initialization:
-    """Return the group's initializing partitions with their start offsets.
+    """Return the partitions that a share group is initializing, with their start offsets.
 
     A partition that was added to an already initialized topic starts at offset 0, regardless of
-    `share.auto.offset.reset`, because the group was reading the topic when its records were
-    written.
+    `share.auto.offset.reset`, because the group was already reading the topic when that partition's
+    records were written.
     """
     initializing, initialized, _ = group.partitions
     return Initialization(
@@ -98,11 +98,12 @@ def announce_alteration(
     *,
     by_config: bool = False,
 ) -> Initialization:
-    """Prepare to set an empty group's offsets for the topics, creating the group if necessary.
+    """Prepare to set the offsets that a share group without members has for the named topics.
 
-    Initialized partitions stay initialized, so the group keeps its position if the change fails.
-    With `by_config`, a new group epoch is started, because the share coordinator would otherwise
-    treat the reset as a duplicate. Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+    The group is created if necessary. Initialized partitions stay initialized, so the group keeps
+    its position if the change fails. If `by_config` is true, an existing group starts a new group
+    epoch, because the share coordinator would otherwise treat the reset as a duplicate. Raises
+    NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     is_new = not state.has(group_id)
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
@@ -118,8 +119,9 @@ def announce_alteration(
 def announce_deletion(
     state: GroupsState, group_id: str, topic_ids: Collection[UUID] | None, decision: Decision
 ) -> list[UUID]:
-    """Mark the topics (all if None) as being deleted, and return those that may have state.
+    """Record that a share group's state for the given topics is about to be deleted.
 
+    None selects all topics. Return the topics for which the share coordinator may have state.
     Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     partitions = _require_empty(state, group_id).partitions

@@ -24,14 +24,20 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Announcements:
-    """A streams group's in-memory state, which is reset when the group is loaded or was empty."""
+    """The state of a streams group that is kept only in memory.
+
+    The state is reset when the coordinator loads the group, and when a member joins the empty
+    group.
+    """
 
     shutdown_requester: str | None = None
     """The id of the member that requested a shutdown of the whole application."""
     endpoint_epoch: int = 0
     """A counter that increases when the result of `partitions_by_endpoint` changes."""
     endpoint_count: int = 0
-    """The number of members that had an endpoint at the last count."""
+    """The number of members that had an endpoint for interactive queries in the epoch
+    `group_epoch`.
+    """
     group_epoch: int = 0
     """The group epoch at which `endpoint_count` was computed."""
 

@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 def begin_epoch_if_changed(
     state: GroupsState, draft: GroupDraft[StreamsGroup], *, has_member_changed: bool
 ) -> None:
-    """Start a new group epoch if a member, the topics or the number of standbys has changed."""
+    """Start a new group epoch if the streams group has changed.
+
+    A change to a member, to the topics or to the number of standby replicas counts.
+    """
     group = draft.group
     assert group.topology is not None, "a joined streams group must have a topology"
     is_ready = group.configured(state.topics).obstacle is None
@@ -54,7 +57,10 @@ def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> 
 def assign_if_due(
     state: GroupsState, draft: GroupDraft[StreamsGroup], now: CurrentTime
 ) -> str | None:
-    """Compute the target assignment if it is due. Return the reason if it is being delayed."""
+    """Compute the streams group's target assignment if a new one is due.
+
+    Return the reason if the assignment is being delayed, and None otherwise.
+    """
     group = draft.group
     if state.timer.due((INITIAL_DELAY, group.group_id)) is not None:
         return "initial rebalance delay"
@@ -66,7 +72,11 @@ def assign_if_due(
 
 
 def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
-    """Run the sticky assignor and return the targets. A group that is not ready has no tasks."""
+    """Run the sticky assignor and return each member's target assignment.
+
+    No tasks are assigned while the group's topics are missing or have incompatible partition
+    counts.
+    """
     assert group.topology is not None, "a joined streams group must have a topology"
     subtopologies = group.topology.subtopologies
     counts = group.configured(state.topics).task_counts

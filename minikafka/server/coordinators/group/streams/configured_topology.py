@@ -33,10 +33,10 @@ class StatusCode(IntEnum):
 
 
 class ConfiguredTopology(NamedTuple):
-    """A topology resolved against the existing topics.
+    """The task counts and internal topic sizes that follow from a topology and the existing topics.
 
-    If the topology cannot run, `obstacle` holds a status code and message, and both mappings are
-    empty.
+    If the topology cannot run, `obstacle` holds a status code and a message, and `task_counts` and
+    `internal_sizes` are empty.
     """
 
     task_counts: Mapping[str, int]
@@ -52,7 +52,7 @@ class _PartitionCountMismatch(Exception):
 
 
 def configure(topology: Topology, partition_count: Callable[[str], int]) -> ConfiguredTopology:
-    """Resolve a topology against the existing topics.
+    """Compute a topology's task counts and internal topic sizes from the existing topics.
 
     `partition_count` returns a topic's number of partitions, or 0 if the topic does not exist.
     """

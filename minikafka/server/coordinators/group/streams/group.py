@@ -37,7 +37,7 @@ _STANDBY_REPLICAS: Final = "num.standby.replicas"
 
 
 class StreamsGroup(ModernGroup[ModernMember]):
-    """A modern group whose members run the tasks of a topology."""
+    """A streams group, whose members run the tasks of a Kafka Streams topology."""
 
     __slots__ = ("_configured", "standby_count", "topology", "validated_topology_epoch")
 
@@ -48,7 +48,9 @@ class StreamsGroup(ModernGroup[ModernMember]):
         super().__init__(group_id)
         self.topology: Topology | None = None
         self.validated_topology_epoch = NOT_VALIDATED
-        """The topology's epoch if its topics were valid at the start of the group epoch."""
+        """The epoch of the topology, or `NOT_VALIDATED` if the topology's topics were missing or
+        invalid when the current group epoch began.
+        """
         self.standby_count = 0
         """The value of `streams.num.standby.replicas` at the start of the group epoch."""
         self._configured: tuple[int, ConfiguredTopology] | None = None
@@ -60,7 +62,7 @@ class StreamsGroup(ModernGroup[ModernMember]):
         return super().state if is_ready or not self.members else NOT_READY
 
     def configured(self, topics: TopicsView) -> ConfiguredTopology:
-        """Return the topology resolved against the current topics, cached until they change."""
+        """Return the group's `ConfiguredTopology`, which is cached until the topics change."""
         assert self.topology is not None, "a joined streams group must have a topology"
         if self._configured is None or self._configured[0] != topics.version:
             self._configured = topics.version, configure(self.topology, topics.partition_count)
@@ -75,15 +77,18 @@ class StreamsGroup(ModernGroup[ModernMember]):
         return topics.metadata_hash(() if self.topology is None else self.topology.topics)
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """Return the assignment key of the active tasks that read `topic`, or None."""
+        """Return the key under which assignments list the active tasks that read `topic`, or
+        None.
+        """
         readers = None if self.topology is None else self.topology.readers.get(topic)
         return (ACTIVE, readers[0].subtopology_id) if readers else None
 
     def claims(self, member: ModernMember, source: Source, index: int) -> Iterable[Hashable]:
-        """Return the keys that a member holds exclusively while it runs the given task.
+        """Return the keys that `member` reserves for itself while it runs the given task.
 
-        A task is active on only one member. A process has one state directory per task, so it
-        cannot run the same task twice in any role.
+        No two members may reserve the same key. A task is active on only one member. A process has
+        one state directory per task, so it cannot run the same task twice, whether as an active or
+        a standby task.
         """
         role, subtopology_id = source
         in_process = (member.metadata.process_id, subtopology_id, index)

@@ -107,9 +107,10 @@ def heartbeat(
 def _admit(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision, now: CurrentTime
 ) -> tuple[GroupDraft[StreamsGroup], topology.Topology | None]:
-    """Validate a join. Return a draft of the group and, if the group has none, the new topology.
+    """Validate a heartbeat with which a member joins a streams group.
 
-    An empty classic group is converted to a streams group and keeps its offsets.
+    Return a `GroupDraft` and, if the group has no topology yet, the topology from the request. An
+    empty classic group is converted to a streams group and keeps its offsets.
     """
     group_id = request.group_id
     classic = state.groups.get(group_id)
@@ -157,7 +158,7 @@ def _leave(
 
 
 def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
-    """Return the group's announcements after recording any shutdown request in this heartbeat."""
+    """Record any shutdown request in this heartbeat, and return the group's `Announcements`."""
     found = state.announcements.get(request.group_id)
     if found is None:
         found = state.announcements[request.group_id] = Announcements()
@@ -230,7 +231,10 @@ def _response(
 
 
 def _differ(owned: Target, assigned: Partitions) -> bool:
-    """Return whether the reported tasks differ from the assigned ones, as after a lost response."""
+    """Return whether the tasks that a member reports differ from the tasks assigned to it.
+
+    They differ, for example, if the member missed a heartbeat response.
+    """
     return {(source, index) for source, indexes in owned.items() for index in indexes} != {
         (source, index) for source, indexes in assigned.items() for index in indexes
     }

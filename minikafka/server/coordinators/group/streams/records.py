@@ -49,7 +49,9 @@ STANDBY: Final = "standby"
 _TargetValue = target_value.StreamsGroupTargetAssignmentMemberValue
 _CurrentValue = current_value.StreamsGroupCurrentMemberAssignmentValue
 _FIRST_STATE: Final = 1
-"""Streams records number the member states from 1, while consumer records start at 0."""
+"""The number of the first member state in the records of streams groups. In the records of consumer
+groups, the numbering starts at 0.
+"""
 
 
 def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str) -> list[T]:

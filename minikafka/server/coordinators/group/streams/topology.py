@@ -51,8 +51,9 @@ class Topology:
     def repartition_sizes(self, source_sizes: Mapping[str, int]) -> dict[str, int]:
         """Return the partition count of each repartition topic.
 
-        A topic without an explicit count gets that of the largest topic that its writers read. A
-        topic whose count cannot be derived is omitted.
+        If the topology specifies no count, the topic gets the partition count of the largest input
+        topic of the subtopologies that write to it. A topic whose count cannot be derived is
+        omitted.
         """
         sizes = {
             topic.name: topic.partitions
@@ -75,7 +76,9 @@ class Topology:
         return sizes
 
     def check(self) -> None:
-        """Raise STREAMS_INVALID_TOPOLOGY if the topology could not run with any source topics."""
+        """Raise STREAMS_INVALID_TOPOLOGY if the topology is invalid regardless of which topics
+        exist.
+        """
         subtopologies = self.value.subtopologies
         _require(self.epoch >= 0, "Topology epoch must be non-negative.")
         _require(len(subtopologies) == len(self.subtopologies), "Subtopology ids must be unique.")
