@@ -61,6 +61,7 @@ class AuditLog:
         logger.info("%s", line)
         if len(self._logged) == MAX_LINES_PER_WINDOW:
             logger.warning(
-                "too many authorization failures; no more are logged for %.0f s",
+                "there are too many authorization failures; further failures will not be logged "
+                "for %.0f s",
                 self._window_end - now,
             )

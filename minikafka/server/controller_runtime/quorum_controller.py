@@ -114,7 +114,7 @@ class QuorumController:
         self._periodic_tasks = self._scope.spawn(self._run_periodic_tasks(), "periodic tasks")
 
     def _deactivate(self, epoch: int) -> None:
-        _LOG.info("no longer the active controller of epoch %d", epoch)
+        _LOG.info("this node is no longer the active controller of epoch %d", epoch)
         self._is_active = False
         if self._periodic_tasks is not None:
             self._periodic_tasks.cancel()

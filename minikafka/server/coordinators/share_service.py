@@ -76,5 +76,7 @@ class _Pruning:
 
     def fail(self, error: KafkaError) -> None:
         logger.debug(
-            "could not prune %s, will retry at the next interval: %s", self._replica.name, error
+            "could not delete obsolete records from partition %s; the broker will retry later: %s",
+            self._replica.name,
+            error,
         )

@@ -155,7 +155,9 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:
-            assert isinstance(result, Message), "a handler of local requests must not be async"
+            assert isinstance(result, Message), (
+                "the handler of a broker's request to itself must not be async"
+            )
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:

@@ -23,7 +23,9 @@ def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[s
     if size == -1:
         client_id, end = None, FIXED_BYTES
     elif size < 0 or end > len(frame):
-        raise ProtocolError(f"a client id of {size} bytes does not fit its request")
+        raise ProtocolError(
+            f"the request cannot contain the client id of {size} bytes that its header declares"
+        )
     else:
         try:
             client_id = frame[FIXED_BYTES:end].tobytes().decode()

@@ -185,7 +185,9 @@ def _partition_change(
 
 def _registered(image: MetadataImage, broker_id: int, broker_epoch: int) -> BrokerImage:
     broker = image.brokers[broker_id]
-    assert broker.epoch == broker_epoch, f"record for epoch {broker_epoch} of {broker}"
+    assert broker.epoch == broker_epoch, (
+        f"the record's broker epoch {broker_epoch} does not match {broker}"
+    )
     return broker
 
 

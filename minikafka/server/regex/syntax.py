@@ -155,7 +155,7 @@ class _Parser:
                 raise PatternError("invalid named capture", pattern[start:])
             else:
                 where = _PERL_OPERATOR.match(pattern, start)
-                assert where is not None, "the group starts with (?"
+                assert where is not None, "the group being parsed must start with '(?'"
                 raise PatternError("invalid or unsupported Perl syntax", where.group())
         else:
             self._at += 1
@@ -274,7 +274,7 @@ class _Parser:
             self._at += 2
             return _CONTROL.get(letter, letter)
         where = _BAD_ESCAPE.match(pattern, start)
-        assert where is not None, "the escape starts with a backslash"
+        assert where is not None, "an escape sequence must start with a backslash"
         raise PatternError("invalid escape sequence", where.group())
 
     def _bracket(self) -> CharacterSet:

@@ -56,7 +56,7 @@ def open_envelope(
 def _principal(principal: Buffer | None) -> KafkaPrincipal:
     try:
         if principal is None:
-            raise ProtocolError("the envelope has no principal")
+            raise ProtocolError("the Envelope request does not name the client's principal")
         data, _ = decode(DefaultPrincipalData, 0, principal, _PRINCIPAL_VERSION_BYTES)
     except ProtocolError as error:
         raise KafkaError(
@@ -70,7 +70,7 @@ def _unpack(
     context: ControllerContext, caller: Caller, data: Buffer
 ) -> tuple[Api, ControllerContext, Message]:
     if len(data) < 4:
-        raise ProtocolError("the envelope does not contain a request")
+        raise ProtocolError("the Envelope request does not contain a forwarded request")
     number, version = _key_and_version(data)
     if number not in FORWARDED or number not in SERVED_BY_CONTROLLER:
         raise KafkaError(
@@ -101,7 +101,9 @@ async def _serve(api: Api, context: ControllerContext, request: Message) -> Enve
     response: Message | None
     try:
         result = api.handler(context, request)
-        assert not isinstance(result, Generator), "a forwarded API must not use a generator"
+        assert not isinstance(result, Generator), (
+            "the handler of a forwarded request must not be a generator"
+        )
         response = result if result is None or isinstance(result, Message) else await result
     except KafkaError as error:
         if error.code is ErrorCode.NOT_CONTROLLER:

@@ -144,7 +144,9 @@ def _append(
                 requested.partition.traffic.produce_refused(error.code)
             continue
         results.append((requested, appended))
-        assert requested.partition is not None, "a successful append resolves the partition"
+        assert requested.partition is not None, (
+            "the partition must be known after a successful append"
+        )
         if not requested.partition.is_acknowledged(appended.required_offset, acks):
             required_offsets[requested.partition] = appended.required_offset
 

@@ -235,7 +235,9 @@ class DelayedShareFetch:
         The region is reduced to the batches that contain the acquired records.
         """
         led: LedSharePartition = self._session.partitions[topic_partition]
-        assert led.state is not None, "the state must be loaded before records are acquired"
+        assert led.state is not None, (
+            "a share partition must be loaded before its records are acquired"
+        )
         now_ms = self._manager.parts.age_clock.now_ms()
         try:
             batches = LogBatches(region, led.replica.log if config.read_committed else None)

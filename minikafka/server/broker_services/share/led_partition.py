@@ -284,7 +284,10 @@ class LedSharePartition:
             code and self.state is not None and code not in _OUTDATED
         ):
             if not self._is_failing:
-                text = "share group %s: the share coordinator of %s failed, retrying: %s"
+                text = (
+                    "share group %s: a request to the share coordinator of %s failed and will be "
+                    "retried: %s"
+                )
                 logger.warning(text, *self._names, error_code(code).name)
             self._is_failing = True
             self._parts.loop.call_later(_RETRY_S, self._retry)
@@ -333,7 +336,9 @@ class LedSharePartition:
         if reset == "earliest":
             return log.log_start_offset
         end_offset = self._end_at_first_fetch
-        assert end_offset is not None, "only a fetch can trigger loading of the state"
+        assert end_offset is not None, (
+            "a share partition's state must not be loaded before its first fetch"
+        )
         if reset == "latest":
             return end_offset
         since_ms = max(0, self._parts.wall_clock.now_ms() - offset_reset_duration_ms(reset))

@@ -93,5 +93,5 @@ class PendingOffsets:
                 break
             commits[each] = None
         record = commits[producer_id]
-        assert record is not None, "the caller must skip superseded commits"
+        assert record is not None, "a superseded offset commit must not be applied"
         return record

@@ -72,7 +72,7 @@ def partitions_by_endpoint(group: StreamsGroup, topics: TopicsView) -> list[Endp
 def _partitions(
     group: StreamsGroup, topics: TopicsView, member: ModernMember, role: str
 ) -> list[TopicPartition]:
-    assert group.topology is not None, "a joined streams group must have a topology"
+    assert group.topology is not None, "a streams group with members must have a topology"
     found = []
     for (own_role, subtopology_id), indexes in member.assignment.partitions.items():
         if own_role == role:

@@ -29,7 +29,7 @@ def begin_epoch_if_changed(
     A change to a member, to the topics or to the number of standby replicas counts.
     """
     group = draft.group
-    assert group.topology is not None, "a joined streams group must have a topology"
+    assert group.topology is not None, "a streams group with members must have a topology"
     is_ready = group.configured(state.topics).obstacle is None
     validated = group.topology.epoch if is_ready else NOT_VALIDATED
     standby_count = state.configs.number(group.group_id, "streams.num.standby.replicas")
@@ -77,7 +77,7 @@ def _targets(state: GroupsState, group: StreamsGroup) -> dict[str, Target]:
     No tasks are assigned while the group's topics are missing or have incompatible partition
     counts.
     """
-    assert group.topology is not None, "a joined streams group must have a topology"
+    assert group.topology is not None, "a streams group with members must have a topology"
     subtopologies = group.topology.subtopologies
     counts = group.configured(state.topics).task_counts
     tasks = [(index, name) for name, count in counts.items() for index in range(count)]

@@ -63,7 +63,7 @@ class StreamsGroup(ModernGroup[ModernMember]):
 
     def configured(self, topics: TopicsView) -> ConfiguredTopology:
         """Return the group's `ConfiguredTopology`, which is cached until the topics change."""
-        assert self.topology is not None, "a joined streams group must have a topology"
+        assert self.topology is not None, "the streams group has no topology yet"
         if self._configured is None or self._configured[0] != topics.version:
             self._configured = topics.version, configure(self.topology, topics.partition_count)
         return self._configured[1]

@@ -117,7 +117,7 @@ def _admit(
     is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
     group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
     membership.require_capacity(state, group, request.member_id)
-    assert request.topology is not None, "a validated join must have a topology"
+    assert request.topology is not None, "a request to join a streams group must include a topology"
     requested = topology.from_request(request.topology)
     if group.topology is None:
         requested.check()
@@ -248,7 +248,7 @@ def _statuses(
     shutdown_requester: str | None,
 ) -> list[Status]:
     """Return all statuses that currently apply to the member. Every response repeats them."""
-    assert group.topology is not None, "a joined streams group must have a topology"
+    assert group.topology is not None, "a streams group with members must have a topology"
     found = []
     own_epoch = member.metadata.topology_epoch
     if own_epoch < group.topology.epoch:
