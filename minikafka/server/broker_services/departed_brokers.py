@@ -40,9 +40,10 @@ class DepartedBrokers:
         return broker_id in self._grace_periods
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Keep each newly fenced broker listed in Metadata responses for a grace period.
+        """Keep newly fenced brokers listed in Metadata responses for a grace period.
 
-        This applies only to clusters that use transactions.
+        This applies only to clusters that use transactions, and only to brokers that have shut down
+        gracefully or whose port refuses connections.
         """
         if not delta.changed_brokers:
             return

@@ -1,7 +1,6 @@
-"""Sets up a transaction coordinator for each partition of `__transaction_state` that a broker
-leads.
-- No shard is loaded until `start`.
-+ `start` loads their shards.
+"""Sets up a broker's transaction coordinators.
+
+There is one coordinator for each partition of `__transaction_state` that the broker leads.
 """
 
 from __future__ import annotations

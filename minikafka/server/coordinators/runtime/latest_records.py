@@ -87,11 +87,10 @@ class LatestRecords:
             entries[record.key] = record
 
     def _keep_whole(self, header: BatchHeader, batch: bytes, records: Sequence[Record]) -> bool:
-        """Try to store a batch without decoding it, in place of an earlier batch with the same
-        keys.
+        """Try to store a whole batch undecoded, in place of earlier records with the same keys.
 
-        Return False if its layout differs from that of earlier batches with the same length and
-        record count.
+        Return False if the batch's layout differs from that of earlier batches with the same length
+        and record count.
         """
         size = header.batch_length, header.record_count
         widths = _widths(batch, records)
