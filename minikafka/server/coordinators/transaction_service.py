@@ -1,4 +1,7 @@
-"""Sets up a broker's transaction coordinators, one per led partition of `__transaction_state`."""
+"""Sets up a broker's transaction coordinators.
+
+There is one coordinator for each partition of `__transaction_state` that the broker leads.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ def transaction_coordinators(
     new_producer_id: Callable[[], int],
     markers: Callable[[], Waiter],
 ) -> CoordinatorRuntime[TransactionCoordinatorShard]:
-    """Create the runtime of the transaction coordinators. No shard is loaded until `start`.
+    """Create the runtime of the transaction coordinators. No shard is loaded until it is started.
 
     `new_producer_id` and the result of `markers` are passed to each shard's `TransactionRules`.
     """

@@ -29,7 +29,9 @@ ServicesT = TypeVar("ServicesT", bound=BrokerServices | ControllerServices)
 ContextT = TypeVar("ContextT", bound=NodeContext)
 
 Interceptor = Callable[[Api, RequestContext, Message], None]
-"""A broker's hook that answers each decoded request or passes it to `Dispatcher.handle`."""
+"""A function that intercepts a broker's decoded requests. It either answers a request itself or
+passes the request to `Dispatcher.handle`.
+"""
 
 
 class Dispatcher(Generic[ServicesT, ContextT]):
@@ -62,7 +64,7 @@ class Dispatcher(Generic[ServicesT, ContextT]):
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
-        """`modules` maps each served API to the module that contains its handler."""
+        """Create the dispatcher. `modules` maps each served API to the module of its handler."""
         is_controller = isinstance(services, ControllerServices)
         self.services = cast("ServicesT", services)
         self.interceptor: Callable[[Api, ContextT, Message], None] | None = None
@@ -153,7 +155,9 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         except Exception as error:  # noqa: BLE001 -- supervision, see `error_response`
             result = error_response(context, request, api.refusal, error)
         if result is not None:
-            assert isinstance(result, Message), "a handler of local requests must not be async"
+            assert isinstance(result, Message), (
+                "the handler of a broker's request to itself must not be async"
+            )
             on_response(result)
 
     def _refuse_version(self, api: Api, exchange: Exchange, correlation_id: int) -> None:

@@ -8,7 +8,9 @@ from minikafka.protocol.errors import ProtocolError
 from minikafka.protocol.primitives import uvarint
 
 FIXED_BYTES = 10
-"""The size of the API key, version, correlation id and client id length."""
+"""The combined size in bytes of a request header's API key, version, correlation id and client id
+length.
+"""
 unpack_fixed = Struct(">hhih").unpack_from
 
 
@@ -21,7 +23,9 @@ def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[s
     if size == -1:
         client_id, end = None, FIXED_BYTES
     elif size < 0 or end > len(frame):
-        raise ProtocolError(f"a client id of {size} bytes does not fit its request")
+        raise ProtocolError(
+            f"the request cannot contain the client id of {size} bytes that its header declares"
+        )
     else:
         try:
             client_id = frame[FIXED_BYTES:end].tobytes().decode()

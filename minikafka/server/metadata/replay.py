@@ -185,7 +185,9 @@ def _partition_change(
 
 def _registered(image: MetadataImage, broker_id: int, broker_epoch: int) -> BrokerImage:
     broker = image.brokers[broker_id]
-    assert broker.epoch == broker_epoch, f"record for epoch {broker_epoch} of {broker}"
+    assert broker.epoch == broker_epoch, (
+        f"the record's broker epoch {broker_epoch} does not match {broker}"
+    )
     return broker
 
 
@@ -268,7 +270,9 @@ def _remove_access_control_entry(
 
 
 def _nothing(image: MetadataImage, record: MetadataRecord) -> None:
-    """Ignore a NoOp record or a ZooKeeper migration record, which Kafka 4 no longer uses."""
+    """Ignore a record that has no effect: a no-op record or an obsolete ZooKeeper migration
+    record.
+    """
 
 
 def _remove_user_scram_credential(

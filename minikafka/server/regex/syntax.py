@@ -51,7 +51,11 @@ _ASSERTIONS = {
 
 
 class _Group:
-    """A group that is being parsed, with its completed alternatives and the current one."""
+    """A parenthesized group that is being parsed.
+
+    It holds the alternatives that have been parsed so far, and the alternative that is being
+    parsed.
+    """
 
     __slots__ = ("branches", "flags_outside", "sequence")
 
@@ -151,7 +155,7 @@ class _Parser:
                 raise PatternError("invalid named capture", pattern[start:])
             else:
                 where = _PERL_OPERATOR.match(pattern, start)
-                assert where is not None, "the group starts with (?"
+                assert where is not None, "the group being parsed must start with '(?'"
                 raise PatternError("invalid or unsupported Perl syntax", where.group())
         else:
             self._at += 1
@@ -270,7 +274,7 @@ class _Parser:
             self._at += 2
             return _CONTROL.get(letter, letter)
         where = _BAD_ESCAPE.match(pattern, start)
-        assert where is not None, "the escape starts with a backslash"
+        assert where is not None, "an escape sequence must start with a backslash"
         raise PatternError("invalid escape sequence", where.group())
 
     def _bracket(self) -> CharacterSet:

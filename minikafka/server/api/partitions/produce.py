@@ -144,7 +144,9 @@ def _append(
                 requested.partition.traffic.produce_refused(error.code)
             continue
         results.append((requested, appended))
-        assert requested.partition is not None, "a successful append resolves the partition"
+        assert requested.partition is not None, (
+            "the partition must be known after a successful append"
+        )
         if not requested.partition.is_acknowledged(appended.required_offset, acks):
             required_offsets[requested.partition] = appended.required_offset
 
@@ -167,7 +169,11 @@ def _append(
 
 
 def _response(context: RequestContext, results: ProduceResults, errors: Errors) -> ProduceResponse:
-    """Build the Produce response. `errors` covers appended but unacknowledged batches."""
+    """Build the Produce response.
+
+    `errors` holds the error of each partition whose batch was appended but could not be
+    acknowledged.
+    """
     topics: dict[object, TopicProduceResponse] = {}
     failed = []
     for requested, result in results:

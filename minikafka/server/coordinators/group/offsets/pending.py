@@ -16,7 +16,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.decision import CoordinatorRecord
 
 _Commits = dict[int, "CoordinatorRecord | None"]
-"""A partition's pending commits by producer id, in log order. A superseded commit is None."""
+"""The offset commits of open transactions for one partition, by producer id and in log order. The
+value is None if a later commit has superseded that producer's commit.
+"""
 
 
 class PendingOffsets:
@@ -91,5 +93,5 @@ class PendingOffsets:
                 break
             commits[each] = None
         record = commits[producer_id]
-        assert record is not None, "the caller must skip superseded commits"
+        assert record is not None, "a superseded offset commit must not be applied"
         return record

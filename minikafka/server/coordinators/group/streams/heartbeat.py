@@ -107,16 +107,17 @@ def heartbeat(
 def _admit(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, decision: Decision, now: CurrentTime
 ) -> tuple[GroupDraft[StreamsGroup], topology.Topology | None]:
-    """Validate a join. Return a draft of the group and, if the group has none, the new topology.
+    """Validate a heartbeat with which a member joins a streams group.
 
-    An empty classic group is converted to a streams group and keeps its offsets.
+    Return a `GroupDraft` and, if the group has no topology yet, the topology from the request. An
+    empty classic group is converted to a streams group and keeps its offsets.
     """
     group_id = request.group_id
     classic = state.groups.get(group_id)
     is_new = group_id not in state.modern_groups and (classic is None or not classic.members)
     group = StreamsGroup(group_id) if is_new else state.require(StreamsGroup, group_id)
     membership.require_capacity(state, group, request.member_id)
-    assert request.topology is not None, "a validated join must have a topology"
+    assert request.topology is not None, "a request to join a streams group must include a topology"
     requested = topology.from_request(request.topology)
     if group.topology is None:
         requested.check()
@@ -157,7 +158,7 @@ def _leave(
 
 
 def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
-    """Return the group's announcements after recording any shutdown request in this heartbeat."""
+    """Record any shutdown request in this heartbeat, and return the group's `Announcements`."""
     found = state.announcements.get(request.group_id)
     if found is None:
         found = state.announcements[request.group_id] = Announcements()
@@ -230,7 +231,10 @@ def _response(
 
 
 def _differ(owned: Target, assigned: Partitions) -> bool:
-    """Return whether the reported tasks differ from the assigned ones, as after a lost response."""
+    """Return whether the tasks that a member reports differ from the tasks assigned to it.
+
+    They differ, for example, if the member missed a heartbeat response.
+    """
     return {(source, index) for source, indexes in owned.items() for index in indexes} != {
         (source, index) for source, indexes in assigned.items() for index in indexes
     }
@@ -244,7 +248,7 @@ def _statuses(
     shutdown_requester: str | None,
 ) -> list[Status]:
     """Return all statuses that currently apply to the member. Every response repeats them."""
-    assert group.topology is not None, "a joined streams group must have a topology"
+    assert group.topology is not None, "a streams group with members must have a topology"
     found = []
     own_epoch = member.metadata.topology_epoch
     if own_epoch < group.topology.epoch:
