@@ -40,14 +40,16 @@ def connection_word_count(words: Sequence[str]) -> int:
 
 
 def move_connection_options_last(words: Sequence[str]) -> list[str]:
-    """Move leading connection options such as `-b HOST` and `-X KEY=VALUE` to the end."""
+    """Move connection options such as `-b HOST` and `-X KEY=VALUE` from the start of the argument
+    list to its end.
+    """
     count = connection_word_count(words)
     return [*words[count:], *words[:count]] if count < len(words) else list(words)
 
 
 def normalize_arguments(tool: str, words: Sequence[str]) -> list[str]:
-    """Rewrite a command's arguments from the style of Kafka's tools or kcat to the parser's
-    form.
+    """Rewrite arguments that are in the style of Kafka's tools or kcat into the form that
+    minikafka's argument parsers accept.
     """
     found: list[str] = []
     for word in words:

@@ -121,7 +121,9 @@ def _listed(text: str, word: str) -> Offers:
 
 
 def _following(parser: ArgumentParser, words: list[str], last: str) -> Offers:
-    """Return the options, option values, actions or choices that may follow `words`."""
+    """Return the completion candidates that may follow the command-line words in `words`. A
+    candidate is an option, an option's value, an action or a choice for a positional argument.
+    """
     options = {name: each for each in parser._actions for name in each.option_strings}
     positionals = [each for each in parser._actions if not each.option_strings]
     while words:

@@ -19,8 +19,8 @@ class ToolError(Exception):
 
 
 class IncompleteError(ToolError):
-    """Raised after a command printed partial results. Each of `lines` describes missing
-    information.
+    """Raised after a command has printed partial results. Each item of `lines` describes
+    information that is missing from those results.
     """
 
     def __init__(self, lines: list[str]) -> None:

@@ -159,8 +159,8 @@ def _print_errors(command: str, lines: list[str], code: int) -> int:
 
 
 def _handle_broken_pipe() -> int:
-    """Handle a closed stdout pipe, as with `| head`, by silently returning the status for
-    SIGPIPE.
+    """Return the exit status for SIGPIPE, without printing an error. This is used when the reader
+    of stdout has closed the pipe, as `head` does.
     """
     # The interpreter flushes stdout again at exit, so discard the remaining output.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

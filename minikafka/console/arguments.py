@@ -95,9 +95,10 @@ class Arguments:
         return self.text("filter", "").casefold() in text.casefold()
 
     def page_of(self, rows: Sequence[T], size: int = ROWS_PER_PAGE) -> tuple[Sequence[T], Json]:
-        """Return the rows of the requested page and the pagination details.
+        """Return the rows that belong to the requested page of a list, together with the pagination
+        details.
 
-        If the page number is too large, return the last page.
+        If the requested page number is beyond the end of the list, return the last page.
         """
         pages = max(1, -(-len(rows) // size))
         page = min(self.number_or("page", 1, least=1), pages)

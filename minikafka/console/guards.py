@@ -16,8 +16,8 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from minikafka.console.arguments import RequestError
 
 TOKEN_HEADER: Final = "X-Console-Token"
-"""The HTTP header that carries the token. A cookie would be unsafe, because browsers send cookies
-to every port of a host and with cross-site requests.
+"""The HTTP header that carries the console's access token. A cookie would be unsafe, because
+browsers send cookies to every port of a host and with cross-site requests.
 """
 
 RESPONSE_HEADERS: Final = {
@@ -57,7 +57,9 @@ def check_host(headers: Mapping[str, str], token: str | None) -> None:
 
 
 def check_caller(headers: Mapping[str, str], token: str | None) -> None:
-    """Reject cross-origin requests, and requests without the token if the console has one."""
+    """Reject cross-origin requests. If the console has an access token, also reject requests that
+    do not carry that token.
+    """
     # Only browsers set Sec-Fetch-Site. It remains correct behind a proxy that rewrites Host.
     site, origin = headers.get("Sec-Fetch-Site", "none"), headers.get("Origin")
     is_own = origin is None or origin.partition("://")[2] == headers.get("Host")

@@ -43,11 +43,12 @@ _WRITE_TIMEOUT_S: Final = 30
 
 
 class Console:
-    """The web console's HTTP server. Use `start` and `close`, or use it as an async context
-    manager.
+    """The web console's HTTP server. Call `start` and `close`, or use the object as an async
+    context manager.
 
-    After startup, `url` is the console's address, including the token if there is one. Pass the
-    test cluster that `options` refers to as `breakable` to enable the What if page.
+    After startup, `url` is the console's address, including the access token if there is one. To
+    enable the "What if" page, which injects failures, pass a test cluster as `breakable`. It must
+    be the cluster that `options` connects to.
     """
 
     url: str
@@ -97,7 +98,9 @@ class Console:
             self.url += f"#/cluster?{urlencode({'token': self._token})}"
 
     async def close(self) -> None:
-        """Stop listening, stop any running scene and disconnect from the cluster."""
+        """Stop listening, stop any guided scene that is running on the "What if" page, and
+        disconnect from the cluster.
+        """
         await self._runner.cleanup()
         await self._sessions.close()
 
@@ -148,9 +151,10 @@ class Console:
         return web.json_response(result)
 
     async def _about(self, session: Session, _: Arguments) -> Json:
-        """Return the console's version and capabilities, and keep the history up to date.
+        """Return the console's version and capabilities, and refresh the recorded history of the
+        cluster's events and rates.
 
-        Every open page polls this route, regardless of which view it shows.
+        Every open browser page polls this route, regardless of which view it shows.
         """
         keep_history(session)
         return {

@@ -1,5 +1,5 @@
-"""Examines a cluster as a client: first the connection path, then the cluster's state and
-groups.
+"""Examines a cluster from the point of view of a client. The examination first checks that a client
+can connect to the brokers, and then checks the cluster's state and its groups.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""The findings and the report of an examination. All text is unescaped plain text."""
+"""Defines the findings and the report that `minikafka doctor` produces. All of their text is plain
+text that has not been escaped for display.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,9 @@ class Report:
 
     @classmethod
     def of(cls, found: Iterable[Finding], unseen: Iterable[str] = ()) -> Report:
-        """Build a report, separating faults from notes and removing duplicates."""
+        """Build a report from a list of findings. Remove duplicate findings, and separate faults
+        from notes, which are only informational.
+        """
         distinct = dict.fromkeys(found)
         return cls(
             tuple(each for each in distinct if not each.is_note),

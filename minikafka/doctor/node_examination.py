@@ -36,7 +36,9 @@ _UNSEEN_PROCESS: Final = "the node's open files: its process is not visible to t
 
 
 class NodeStart(NamedTuple):
-    """The arguments with which `minikafka-broker` starts the node, and its system user if known."""
+    """Describes how a node is started: the arguments that are passed to `minikafka-broker` and, if
+    known, the system user that runs the node.
+    """
 
     file: str
     overrides: Sequence[str] = ()
@@ -107,7 +109,9 @@ def _misspelt(loaded: LoadedConfig) -> Iterator[Finding]:
 
 
 async def _probe_own_port(settings: BrokerSettings, timeout_s: float) -> Probe | None:
-    """Try to connect to the node's first listener. Return None if its port is chosen at startup."""
+    """Try to connect to the node's first listener, and return the probe result. Return None if the
+    listener's port is chosen only when the node starts.
+    """
     listeners = settings.broker_listeners() or settings.controller_listeners()
     return await probe_port(_local(listeners[0]), timeout_s) if listeners[0].port else None
 
@@ -183,7 +187,9 @@ def _configured_voters(settings: BrokerSettings) -> dict[Address, int | None]:
 
 
 def _named_voters(probes: Mapping[Address, Probe]) -> dict[Address, int | None]:
-    """Return the voters of a dynamic quorum, as reported by the controllers that have no leader."""
+    """Return the voters of a dynamic quorum, as reported by those controllers that currently know
+    of no quorum leader.
+    """
     return {
         Address(node.host, node.port): node.node_id
         for probe in probes.values()

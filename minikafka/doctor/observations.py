@@ -73,8 +73,8 @@ class ConnectionPath(NamedTuple):
 
 
 class Voter(NamedTuple):
-    """The probe result for a configured controller address. `node_id` is None for a bootstrap
-    server.
+    """The result of probing a controller address from the node's settings. `node_id` is None if the
+    address comes from `controller.quorum.bootstrap.servers`, which lists no node ids.
     """
 
     node_id: int | None
@@ -116,11 +116,11 @@ class ClusterState(NamedTuple):
 
 
 class OpenTransaction(NamedTuple):
-    """A transaction that stayed open in a partition, from `first_offset`, for the whole
-    observation.
+    """A transaction that stayed open in a partition for as long as the doctor observed it. The
+    transaction starts at `first_offset`.
 
-    The id and the times are unknown if the client lacks permission. `is_hanging` is true if no
-    coordinator knows about the transaction.
+    The transactional id, the duration and the timeout are unknown if the client lacks permission to
+    describe the transaction. `is_hanging` is true if no coordinator knows about the transaction.
     """
 
     topic_partition: TopicPartition

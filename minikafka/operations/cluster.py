@@ -36,7 +36,7 @@ class ClusterOverview(NamedTuple):
 async def list_brokers(survey: Survey) -> list[Broker]:
     """Return the registered brokers, sorted by id. Raises ClientError if no broker responds.
 
-    Versions before Kafka 4.0 report only the brokers that are running.
+    A cluster that is older than Kafka 4.0 reports only the brokers that are running.
     """
     return _brokers(await describe_with_fenced(survey.admin, timeout_ms=survey.timeout_ms))
 

@@ -1,5 +1,5 @@
-"""Collects lists of groups or transactions from all brokers, each of which coordinates some of
-them.
+"""Builds a complete list of groups or transactions by querying all brokers, because each broker
+lists only the groups and transactions that it coordinates.
 """
 
 from __future__ import annotations

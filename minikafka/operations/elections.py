@@ -13,7 +13,7 @@ from minikafka_client import BrokerError, PartitionInfo, TopicPartition
 class Election(NamedTuple):
     """A partition's leader before and after an election.
 
-    None means no leader or an unknown leader.
+    A leader id is None if the partition has no leader or if the leader is unknown.
     """
 
     topic_partition: TopicPartition

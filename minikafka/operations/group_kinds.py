@@ -20,7 +20,9 @@ from minikafka_client import (
 
 SHARE: Final = "share"
 STREAMS: Final = "streams"
-"""These constants are both the group type and the protocol type of share and streams groups."""
+"""The names "share" and "streams". For a share group or a streams group, the name serves as both
+the group type and the protocol type.
+"""
 
 Details = ShareGroupDescription | StreamsGroupDescription
 _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
@@ -82,8 +84,8 @@ def _of_share_group(group: ShareGroupDescription) -> GroupDescription:
 
 
 def _of_streams_group(group: StreamsGroupDescription) -> GroupDescription:
-    """Convert a streams group's description, assigning each member its active tasks' input
-    partitions.
+    """Convert the description of a streams group to the format that all group types share. The
+    partitions of each member are the input partitions of its active tasks.
     """
     sources = {
         part.subtopology_id: (*part.source_topics, *part.repartition_source_topics)

@@ -38,7 +38,8 @@ class PartitionProgress(NamedTuple):
 
 
 class GroupLag(NamedTuple):
-    """A group and its position in every partition that it has an offset for or has assigned.
+    """A group and its position in every partition in which it has an offset or that is assigned to
+    one of its members.
 
     `group_type` is empty for a classic or consumer group that was requested by name. `details` is
     set only for share groups and streams groups.
@@ -100,9 +101,10 @@ async def group_lags(survey: Survey, names: Iterable[str] | None = None) -> list
 
 
 async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list[GroupLag]:
-    """Return the lag of groups that were already listed.
+    """Return the lag of each group in a listing that the caller has already fetched.
 
-    Empty groups, usually the majority in a large cluster, are queried in batches.
+    Groups without members, which are usually the majority in a large cluster, are queried in
+    batches.
     """
     groups = {each.group_id: each for each in listed}
     found = await _read_empty_groups(survey, groups)
@@ -123,9 +125,10 @@ async def lags_of_listed(survey: Survey, listed: Iterable[GroupListing]) -> list
 async def _read_empty_groups(
     survey: Survey, groups: Mapping[str, GroupListing]
 ) -> dict[str, _GroupSnapshot]:
-    """Fetch the offsets of the empty groups in batches.
+    """Fetch the offsets of the groups that have no members, several groups per request.
 
-    Groups that fail are omitted, so that the caller queries them individually and gets the error.
+    A group whose offsets cannot be fetched is omitted, so that the caller queries that group
+    individually and gets the error.
     """
     names = [n for n, g in groups.items() if g.state == _EMPTY and g.group_type in _COMMITTING]
 

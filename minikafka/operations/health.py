@@ -22,8 +22,8 @@ from minikafka_client import (
 
 _MIN_ISR: Final = "min.insync.replicas"
 _VOTER_BEHIND_MS: Final = 10_000
-"""A voter counts as lagging after this long, which is five times the default of
-`controller.quorum.fetch.timeout.ms`.
+"""A voter counts as lagging if it has not caught up with the quorum leader for this long. The value
+is five times the default of `controller.quorum.fetch.timeout.ms`.
 """
 
 
@@ -105,7 +105,9 @@ async def cluster_health(survey: Survey) -> Health:
 
 
 def lagging_voters(quorum: QuorumDescription) -> list[int]:
-    """Return the voters that have never fetched from this leader or have lagged for ten seconds."""
+    """Return the ids of the voters that have never fetched from the current quorum leader or have
+    not caught up with it for more than ten seconds.
+    """
     now_ms = max(voter.last_caught_up_ms for voter in quorum.voters)  # This is the leader's clock.
     return sorted(
         voter.replica_id
@@ -121,7 +123,9 @@ def _last_seen_ms(voter: QuorumReplica) -> int:
 
 
 def _replication_factor(state: PartitionInfo, move: Reassignment | None) -> int:
-    """Return the replication factor without replicas that a reassignment is adding (KIP-352)."""
+    """Return a partition's replication factor, not counting any replicas that a running
+    reassignment is adding (KIP-352).
+    """
     return len(state.replicas) - (0 if move is None else len(move.adding))
 
 

@@ -13,8 +13,8 @@ from minikafka.operations.errors import is_unsupported
 from minikafka_client import Admin, ClientError, ClusterDescription
 
 _TIMES_SLOWER: Final = 10
-"""Each broker may take this many times as long as the first response, to allow for slow machines
-and networks.
+"""A broker counts as unresponsive only if it takes more than this many times as long to respond as
+the fastest broker. The factor allows for slow machines and networks.
 """
 
 
@@ -28,7 +28,9 @@ class Absent(NamedTuple):
 async def describe_with_fenced(
     admin: Admin, node_id: int | None = None, timeout_ms: float | None = None
 ) -> ClusterDescription:
-    """Describe the cluster including its fenced brokers. Versions before Kafka 4.0 omit those."""
+    """Describe the cluster, including its fenced brokers. A cluster that is older than Kafka 4.0
+    does not report fenced brokers.
+    """
     describe = partial(admin.describe_cluster, node_id=node_id, timeout_ms=timeout_ms)
     try:
         return await describe(include_fenced=True)
@@ -54,8 +56,8 @@ class LivenessCheck:
         self._valid_until = 0.0
 
     async def absent(self) -> Absent | None:
-        """Return the unavailable brokers, or None if no broker responds. Concurrent callers share a
-        check.
+        """Return the unavailable brokers, or None if no broker responds. Callers that call this
+        method concurrently receive the result of the same check.
         """
         now = asyncio.get_running_loop().time
         async with self._turn:

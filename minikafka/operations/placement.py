@@ -16,7 +16,9 @@ from minikafka_client import TopicPartition
 
 
 class PartitionPlacement(NamedTuple):
-    """A partition's current replicas, preferred leader first, and its target replication factor."""
+    """The input for placing one partition: its current replicas, with the preferred leader first,
+    and the replication factor that it should have.
+    """
 
     replicas: Sequence[int]
     in_sync: Collection[int]
@@ -76,8 +78,8 @@ class _Layout:
         self._counts = Counter(broker for each in self.replicas.values() for broker in each)
 
     def shrink(self, topic_partition: TopicPartition, *, spread: bool) -> None:
-        """Drop a partition's excess replicas. With `spread`, also drop replicas that needlessly
-        share a rack.
+        """Remove the replicas that exceed a partition's target replication factor. If `spread` is
+        true, also remove replicas that share a rack although another rack is available.
         """
         replicas, was = self.replicas[topic_partition], self._partitions[topic_partition]
         rack_count = min(was.replication_factor, len({self._racks[b] for b in self._eligible}))
@@ -122,8 +124,10 @@ class _Layout:
         sizes = Counter(topic_partition.topic for topic_partition in self.replicas)
 
         def move_priority(topic_partition: TopicPartition, broker: int) -> tuple[bool, float]:
-            """Rank replicas that will be copied anyway first, then spread the moves evenly over
-            topics.
+            """Return the sort key that decides which replica to move first.
+
+            Replicas that the plan already has to copy come first. The remaining order spreads the
+            moves evenly over the topics.
             """
             return broker in self._partitions[
                 topic_partition
@@ -180,8 +184,8 @@ class _Layout:
     def _take_movable(
         self, held: deque[TopicPartition], source: int, target: int, *, may_copy: bool
     ) -> TopicPartition | None:
-        """Remove and return the first partition that can move to `target` without using fewer
-        racks.
+        """Remove and return the first candidate partition whose replica can move to the broker
+        `target` without reducing the number of racks that the partition spans.
         """
         for _ in range(len(held)):
             topic_partition = held.popleft()
@@ -202,7 +206,7 @@ class _Layout:
         return self._counts[broker], self._other.get(broker, 0)
 
     def _replicas_in_rack(self, replicas: Iterable[int], broker: int) -> int:
-        """Return how many of the replicas are in the same rack as `broker`."""
+        """Return how many of the given replicas are in the same rack as `broker`."""
         return sum(self._racks[each] == self._racks[broker] for each in replicas)
 
     def _rack_count(self, replicas: Iterable[int]) -> int:

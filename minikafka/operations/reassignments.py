@@ -41,8 +41,8 @@ class MoveProgress(NamedTuple):
 
 
 class Replicas(NamedTuple):
-    """The input for planning: the brokers, the state of every partition and running
-    reassignments.
+    """The cluster state from which reassignments are planned: the brokers, the state of every
+    partition, and the reassignments that are already running.
     """
 
     brokers: list[Broker]
@@ -160,7 +160,9 @@ def _require_registered(broker_ids: Iterable[int], registered: Collection[int]) 
 
 
 def _obstacle(move: Move, state: PartitionInfo, living: Collection[int]) -> str | None:
-    """Return the reason why a reassignment cannot finish until a broker returns, or None."""
+    """If a reassignment cannot finish until an unavailable broker comes back, return a description
+    of the reason. Otherwise return None.
+    """
     if state.leader < 0:
         return "the partition has no leader to copy from"
     needed = move.adding or ([] if set(move.after) & set(living) else move.after)
@@ -220,10 +222,11 @@ async def await_moves(
     topic_partitions: Collection[TopicPartition],
     on_poll: Callable[[list[Move]], Awaitable[None]],
 ) -> list[Move]:
-    """Wait for the partitions' reassignments to finish, passing the remaining ones to a callback.
+    """Wait for the reassignments of the given partitions to finish. While waiting, regularly pass
+    the unfinished reassignments to a callback.
 
-    If all remaining reassignments are blocked by a dead broker for the survey's timeout, record
-    them in `survey.gaps` and return them. The controller keeps them running.
+    If all unfinished reassignments have been blocked by a dead broker for as long as the survey's
+    timeout, record them in `survey.gaps` and return them. The controller keeps them running.
     """
     loop = asyncio.get_running_loop()
     wanted, pause_s, advanced_at = set(topic_partitions), _FIRST_PAUSE_S, loop.time()

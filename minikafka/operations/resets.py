@@ -21,15 +21,15 @@ Offsets = Mapping[TopicPartition, int]
 
 
 class ToTime(NamedTuple):
-    """A reset to the first record at or after a time in epoch milliseconds, or to EARLIEST or
-    LATEST.
+    """An offset reset to the first record at or after a timestamp, in milliseconds since the epoch.
+    The timestamp may also be EARLIEST or LATEST, for the start or the end of the log.
     """
 
     timestamp_ms: int
 
 
 class ToOffset(NamedTuple):
-    """A reset to the same offset in every partition."""
+    """An offset reset that sets a group's offset to the same value in every partition."""
 
     offset: int
 
@@ -41,7 +41,9 @@ class ShiftBy(NamedTuple):
 
 
 class ToCurrent(NamedTuple):
-    """A reset that keeps the committed offsets. Partitions without one are reset to the log end."""
+    """An offset reset that keeps a group's committed offsets. A partition without a committed
+    offset is reset to the end of its log.
+    """
 
 
 class ToOffsets(NamedTuple):
@@ -154,7 +156,9 @@ def _requested_offset(
     topic_partition: TopicPartition,
     stored: int | None,
 ) -> int | None:
-    """Return the requested offset for a partition, or None for the end of the log."""
+    """Return the offset that an offset reset requests for a partition, or None if it requests the
+    end of the log.
+    """
     if isinstance(target, ToOffset):
         return target.offset
     if isinstance(target, ToOffsets):

@@ -24,8 +24,8 @@ _SLOW_CLUSTER_TIMEOUT_S: Final = 60.0
 """The request timeout while all brokers respond. It is the default of `default.api.timeout.ms`."""
 _POLL_INTERVAL_S: Final = 0.05
 _MAX_CONCURRENT: Final = 32
-"""The maximum number of concurrent requests. It is high enough to hide network latency and low
-enough not to delay other clients.
+"""The maximum number of concurrent requests. The limit is high enough to hide network latency, and
+low enough that the requests do not delay other clients.
 """
 
 
@@ -61,7 +61,9 @@ class Survey:
         self.admin = admin
         self.timeout_s = timeout_s
         self.timeout_ms = 1000 * (timeout_s if liveness is None else _SLOW_CLUSTER_TIMEOUT_S)
-        """The timeout to pass to SDK calls. The `request` method may cancel a call sooner."""
+        """The timeout to pass to SDK calls. The `request` method may cancel a call before this
+        timeout expires.
+        """
         self._liveness = liveness
         self.silent_brokers: set[int] = set()
         self._gaps: dict[str, Gap] = {}
@@ -74,7 +76,9 @@ class Survey:
         return list(self._gaps.values())
 
     def for_optional_data(self) -> Survey:
-        """Return a survey for optional data, whose failures are not recorded in this survey."""
+        """Return a separate survey for fetching optional data. Failures in that survey are not
+        recorded in the `gaps` of this survey.
+        """
         other = Survey(self.admin, self.timeout_s, self._liveness)
         other.silent_brokers = set(self.silent_brokers)
         return other
@@ -93,10 +97,11 @@ class Survey:
             self.silent_brokers.add(broker_id)
 
     async def until(self, is_seen: Callable[[], Awaitable[bool]]) -> bool:
-        """Poll a condition until it is true or the timeout expires, and return whether it became
-        true.
+        """Poll a condition until it is true or the survey's timeout expires, and return whether the
+        condition became true.
 
-        Use this after a change, because brokers learn about changes with a delay.
+        Use this method after changing the cluster, because brokers learn about changes with a
+        delay.
         """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self.timeout_s
@@ -107,8 +112,11 @@ class Survey:
         return True
 
     async def should_give_up(self, waited_s: float) -> bool:
-        """Return whether to stop waiting, after `waited_s` seconds, for data that may depend on any
-        broker.
+        """Return whether a caller that has already waited for `waited_s` seconds should stop
+        waiting.
+
+        The caller should stop after `timeout_s` if any broker or the controller is unavailable, and
+        after `timeout_ms` in any case.
         """
         if waited_s < self.timeout_s:
             return False
@@ -149,8 +157,8 @@ class Survey:
                 return absence
 
     async def _absence(self, of: int | None) -> str | None:
-        """Describe the unavailable broker or controller that prevents a response, or return
-        None.
+        """If a request cannot be answered because a broker or the controller is unavailable, return
+        a description of the cause. Otherwise return None.
         """
         absent = None if self._liveness is None else await self._liveness.absent()
         if absent is None:
@@ -165,8 +173,8 @@ class Survey:
     async def try_request(
         self, subject: str, call: Callable[[float], Awaitable[T]], of: int | None = None
     ) -> T | None:
-        """Return the result of `call(timeout_ms)`. If it raises ClientError, record a gap and
-        return None.
+        """Return the result of `call(timeout_ms)`. If the call raises ClientError, record the
+        failure in `gaps` and return None.
         """
         try:
             return await self.request(call, of)

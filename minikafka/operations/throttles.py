@@ -23,7 +23,9 @@ _RATES: Final = ("leader.replication.throttled.rate", "follower.replication.thro
 _ALL: Final = "*"
 
 _Lists = dict[str, set[str]]
-"""Maps each of a topic's two throttled-replicas configs to its `partition:broker` pairs."""
+"""Maps the name of each topic config that lists throttled replicas (one for leaders and one for
+followers) to the `partition:broker` pairs in that config.
+"""
 
 
 async def set_throttle(survey: Survey, moves: Collection[Move], bytes_per_s: int) -> None:
@@ -48,13 +50,13 @@ async def remove_throttles(
     topic_partitions: Collection[TopicPartition] | None = None,
     throttled: Collection[Move] = (),
 ) -> list[str]:
-    """Remove the throttles of the given partitions, or of all partitions, unless they are still
-    moving.
+    """Remove the replication throttles of the given partitions, or of all partitions. A partition
+    that is still being reassigned keeps its throttle.
 
-    When no throttled replica remains, also remove the brokers' rates. `throttled` lists
-    reassignments whose throttles are so recent that some brokers may not report them yet. A topic
-    that is throttled with `*` was configured deliberately and stays unchanged. Return a message for
-    each rate that could not be removed.
+    When no throttled replica remains, also remove the throttle rates from the brokers. `throttled`
+    lists reassignments whose throttles are so recent that some brokers may not report them yet. A
+    topic that is throttled with `*` was configured deliberately and stays unchanged. Return a
+    message for each throttle rate that could not be removed.
     """
     topics = await _read_all(
         survey, None if topic_partitions is None else {p.topic for p in topic_partitions}

@@ -58,9 +58,9 @@ def partition_name(topic_partition: TopicPartition) -> str:
 async def leaders_of(
     survey: Survey, topic_partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Return each partition's leader.
+    """Return the broker id of each partition's leader.
 
-    Partitions without a responsive leader go to `survey.gaps`.
+    A partition that has no responsive leader is omitted and recorded in `survey.gaps`.
     """
     wanted = list(topic_partitions)
     topics = await describe_topics(survey, {topic_partition.topic for topic_partition in wanted})

@@ -93,7 +93,8 @@ async def _dynamic_quorum(survey: Survey) -> QuorumDescription:
 
 
 def _newest(replicas: list[QuorumReplica], node_id: int) -> QuorumReplica | None:
-    """Return the quorum entry of a node that fetched most recently, or None.
+    """Return the entry for a node in the quorum's description, or None if the node is not listed.
+    If the node has several entries, return the entry with the most recent fetch.
 
     After a disk replacement, a node is also listed with its old directory id for a few minutes.
     """

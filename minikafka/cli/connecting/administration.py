@@ -60,8 +60,9 @@ def run_survey(options: Namespace, actions: Mapping[str, SurveyAction]) -> int:
 
 
 def new_survey(admin: Admin, bootstrap: str, arguments: Arguments) -> Survey:
-    """Create a `Survey` that stops waiting early only for brokers that are down.
+    """Create the `Survey` through which an admin command sends its requests.
 
+    The survey waits only briefly while a broker is down, and longer if the cluster is merely slow.
     If the user set `default.api.timeout.ms`, that timeout applies to every request instead.
     """
     if "api_timeout_ms" in arguments:

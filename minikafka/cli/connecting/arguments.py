@@ -11,8 +11,8 @@ _DEFAULT: Final = "localhost:9092"
 
 
 class DefaultBootstrap(str):
-    """Marks the default value of `-b`. A properties file overrides the default but not an explicit
-    `-b`.
+    """Marks a bootstrap address as the default value of `-b`. An address in a client properties
+    file overrides this default, but does not override an address that the user gave with `-b`.
     """
 
     __slots__ = ()

@@ -1,7 +1,8 @@
 """Converts Kafka client settings from `-X key=value` and `-F FILE` into SDK keyword arguments.
 
-Both the Java and the librdkafka names are accepted. An unknown key is an error with `-X`. In a file
-it only causes a warning, because other tools may read the same file.
+The setting names of both the Java client and librdkafka are accepted. An unknown setting is an
+error if it is given with `-X`. An unknown setting in a file only causes a warning, because other
+tools may read the same file.
 """
 
 from __future__ import annotations

@@ -21,8 +21,9 @@ from minikafka.wording import with_setting_names
 from minikafka_client.errors import ClientError, ConfigError, NotConnected, Timeout
 
 _PRELOAD_AFTER_S = 1.0
-"""After this long, a command preloads the modules that it may need later, so that upgrading the
-package cannot break it. Most commands finish sooner.
+"""The delay after which a running command imports the modules that it may need later, so that an
+upgrade of the minikafka package cannot break the command. Most commands finish before this delay
+has passed.
 """
 _REPEATED_AFTER_S = 5.0
 

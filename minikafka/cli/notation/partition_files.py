@@ -27,7 +27,9 @@ from minikafka_client import TopicPartition
 
 T = TypeVar("T")
 _Entry = tuple[str, Any, Any, Any]
-"""An unvalidated entry: its location in the file, its topic, its partition and its value."""
+"""An entry of a replicas file or an offsets file, before it is validated. It holds the entry's
+location in the file, its topic, its partition and its value.
+"""
 
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 

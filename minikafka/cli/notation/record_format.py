@@ -33,9 +33,9 @@ _READABLE: Final = {
 
 
 def compile_format(text: str, null: bytes = b"") -> Format:
-    """Return a function that formats a record.
+    """Return a function that formats a record according to a format string.
 
-    Null keys, values and header values print as `null`.
+    Null keys, values and header values are printed as the value of the `null` argument.
     """
     pieces = [_piece(part, null) for part in _parts(text)]
 

@@ -1,4 +1,6 @@
-"""Asks for confirmation before irreversible actions. There is no prompt without a terminal."""
+"""Asks the user for confirmation before irreversible actions. A command that does not run on a
+terminal proceeds without asking.
+"""
 
 from __future__ import annotations
 

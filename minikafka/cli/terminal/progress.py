@@ -22,7 +22,9 @@ class Progress:
         self._started = self._last = self._loop.time()
 
     def add(self, records: int, size_bytes: int) -> None:
-        """Add to the totals, and refresh the progress line at most four times per second."""
+        """Add to the total numbers of records and bytes, and refresh the progress line at most four
+        times per second.
+        """
         self.records += records
         self.size_bytes += size_bytes
         if self._shown and (now := self._loop.time()) - self._last >= _EVERY_S:
@@ -30,7 +32,7 @@ class Progress:
             self._draw("\r")
 
     def end(self) -> None:
-        """Print the final counts."""
+        """Print the final numbers of records and bytes."""
         if self._shown:
             self._draw("\r")
             sys.stderr.write("\n")

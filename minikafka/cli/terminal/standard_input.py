@@ -11,7 +11,8 @@ _READ_BYTES: Final = 256 * 1024
 
 
 async def split_input(fd: int, delimiter: bytes) -> AsyncIterator[list[bytes]]:
-    """Read from `fd` and yield lists of the delimited parts that are available so far.
+    """Read from the file descriptor `fd` and split the input at a delimiter. After each read, yield
+    a list of the parts that are complete.
 
     The last part does not need a delimiter. A delimiter at the end of the input does not produce an
     empty part.

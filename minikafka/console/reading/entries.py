@@ -15,8 +15,8 @@ from minikafka_client import Admin, BrokerError, CorruptData, ErrorCode, StoredB
 _DECOMPRESSED_MAX_BYTES: Final = 64 << 20
 _RECORDS_AND_HEADERS_MAX: Final = 300_000
 _KEPT_BYTES: Final = 32 << 10
-"""How many bytes of a key or value are kept for a list of records. This is enough to decode most
-values and show a preview.
+"""How many bytes of a key or value the console keeps when it shows a list of records. This is
+enough to decode most values and show a preview.
 """
 _KEPT_HEADERS: Final = 8
 

@@ -39,8 +39,8 @@ _MARKERS: Final[dict[int, str]] = {
 
 
 class Presenter:
-    """Formats the records of one request. Each key and value is cut off after `characters`
-    characters.
+    """Formats records for the response to one HTTP request. Each key and value is truncated to the
+    length given by `characters`.
     """
 
     def __init__(

@@ -27,7 +27,7 @@ _LONGEST_S: Final = 3.0
 
 @dataclass
 class OffsetRange:
-    """The range of a partition's offsets, from `start` up to `end`, that has not been returned
+    """The offsets of a partition, from `start` up to `end`, whose records the scan has not returned
     yet.
     """
 
@@ -64,9 +64,9 @@ class _Reader:
 class Scan:
     """Reads one page of records from the given offset ranges.
 
-    The scan shrinks each range past the records that it returned or that did not match the search.
-    If a partition cannot be fetched, the failure is recorded in `survey.gaps` and its unread
-    offsets stay in the range.
+    The scan removes from each range the offsets of the records that it has returned or that did not
+    match the search. If a partition cannot be fetched, the failure is recorded in `survey.gaps`,
+    and the partition's unread offsets stay in its range.
     """
 
     def __init__(
@@ -85,8 +85,8 @@ class Scan:
         self._until_s = 0.0
 
     async def run(self) -> list[Entry]:
-        """Return one page of truncated records. The page is shorter if the byte or time limit is
-        hit.
+        """Return one page of records, with long keys and values truncated. The page has fewer
+        records than usual if the scan reaches its byte limit or its time limit.
         """
         page: list[Entry] = []
         self._until_s = self._now_s() + _LONGEST_S
@@ -122,7 +122,7 @@ class Scan:
         offset_range.advance(reached, is_forward=self._is_forward)
 
     async def _fill(self, reader: _Reader) -> None:
-        """Perform one fetch for a partition and buffer the matching records."""
+        """Fetch from a partition once, and buffer the records that match the search."""
         unread = reader.unread
         first = unread.start if self._is_forward else max(unread.start, unread.end - reader.width)
         try:
@@ -149,9 +149,11 @@ class Scan:
             await self._take(reader, inside[::-1], beyond)
 
     async def _take(self, reader: _Reader, batches: list[StoredBatch], beyond: int) -> None:
-        """Buffer matching records from the batches until the partition's buffer is full.
+        """Buffer the records in the fetched batches that match the search, until the partition's
+        buffer is full.
 
-        If the batches run out first, the next fetch continues at offset `beyond`.
+        If all batches are processed before the buffer is full, the next fetch continues at offset
+        `beyond`.
         """
         unread, is_forward = reader.unread, self._is_forward
         for batch in batches:

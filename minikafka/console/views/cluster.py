@@ -24,8 +24,8 @@ def keep_history(session: Session) -> None:
 
 
 async def overview(session: Session, _: Arguments) -> Json:
-    """Return the brokers, quorum and timeline. This uses only metadata, so it is fast on any
-    cluster.
+    """Return the cluster's brokers, quorum and event timeline. This handler reads only metadata, so
+    it is fast even on a large cluster.
     """
     topology = await session.topology()
     error = topology.quorum_error
@@ -92,10 +92,11 @@ async def rates(session: Session, _: Arguments) -> Json:
 
 
 async def health(session: Session, _: Arguments) -> Json:
-    """Return the doctor's findings for the cluster.
+    """Return the problems that `minikafka doctor` finds in the cluster.
 
-    After each new timeline event, the result of a quick check is returned until the full check has
-    finished. The full check observes groups for several seconds to detect stalled consumers.
+    The full check observes groups for several seconds to detect stalled consumers. After each new
+    event in the cluster's timeline, this handler therefore returns the result of a quick check
+    until the full check has finished.
     """
     topology = await session.topology()
     every_s = max(10, len(topology.partitions) / _EXAMINED_A_SECOND)

@@ -38,7 +38,8 @@ async def _partitions_of(session: Session, topic: str) -> list[TopicPartition]:
 
 
 async def plan(session: Session, arguments: Arguments) -> Json:
-    """Return the old and new offsets of a planned reset, for one topic or for all topics.
+    """Plan a reset of a group's offsets, for one topic or for all topics, and return the old and
+    new offsets.
 
     The request fails if the offsets of any partition are unavailable.
     """
@@ -57,7 +58,9 @@ async def plan(session: Session, arguments: Arguments) -> Json:
 
 
 async def reset(session: Session, arguments: Arguments) -> None:
-    """Commit exactly the offsets that the plan showed, even if the logs have grown since then."""
+    """Reset a group's offsets to exactly the values that the user saw in the preview, even if the
+    logs have grown since then.
+    """
     changes = [
         OffsetChange(
             TopicPartition(move.text("topic"), move.number("partition", most=INT32_MAX)),

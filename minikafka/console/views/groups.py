@@ -28,8 +28,8 @@ _OWNED_SHOWN: Final = 24
 
 
 def listing_query(session: Session) -> Query[tuple[list[GroupListing], list[str]]]:
-    """Return the cached query for all groups, sorted by name, and notes about any missing
-    groups.
+    """Return a cacheable query that lists all groups, sorted by name. The query's result also has
+    notes about any groups that could not be listed.
     """
 
     async def ask() -> tuple[list[GroupListing], list[str]]:
@@ -53,7 +53,7 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 
 
 async def lags(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Return the name and total lag of each group on one page of the list."""
+    """Return the name and total lag of each group on the requested page of the list of groups."""
     names = tuple(each.group_id for each in (await _listed(session, arguments))[0])
 
     async def ask() -> tuple[list[tuple[str, str | None]], float]:

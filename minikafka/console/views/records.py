@@ -26,9 +26,10 @@ _WHOLE_CHARACTERS: Final = 50_000
 async def page(session: Session, arguments: Arguments) -> Json:
     """Return the next page of records in the requested order.
 
-    Positions have the form `partition:offset,…`. Pass a response's `next` as `cursor` to get the
-    following page, or its `ends` as `after` to get only newer records. `passed` and `left` count
-    offsets, not records.
+    Positions have the form `partition:offset,…`. To get the following page, pass the `next` field
+    of a response as the `cursor` argument. To get only newer records, pass the `ends` field as the
+    `after` argument. The fields `passed` and `left` are the numbers of offsets (not records) that
+    have been scanned and that remain.
     """
     topology = await session.topology()
     topic_partitions, note = _chosen(topology.topic(arguments.text("name")), arguments)
@@ -77,9 +78,10 @@ async def page(session: Session, arguments: Arguments) -> Json:
 async def _origins(
     survey: Survey, topic_partitions: list[TopicPartition], arguments: Arguments, is_forward: bool
 ) -> dict[TopicPartition, int]:
-    """Return the offset at which to start reading each partition for a `time` or `offset` argument.
+    """Return the offset at which to start reading each partition, as selected by the request's
+    `time` or `offset` argument.
 
-    The record at that position is included in either direction.
+    The record at that position is included, whether the console reads forwards or backwards.
     """
     beyond = 0 if is_forward else 1
     if arguments.text("order", "") == "follow":

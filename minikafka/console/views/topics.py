@@ -42,8 +42,10 @@ _Offsets = dict[str, dict[TopicPartition, int]]
 
 
 class _Readership(NamedTuple):
-    """For each topic, the first few groups with offsets in that topic and the total number of
-    groups.
+    """Records which groups consume each topic.
+
+    For each topic, `first` holds the first few groups that have offsets in the topic, and `counts`
+    holds the total number of such groups.
     """
 
     first: dict[str, list[GroupListing]]
@@ -78,7 +80,9 @@ async def listing(session: Session, arguments: Arguments) -> Json:
 
 
 async def sizes(session: Session, arguments: Arguments) -> list[tuple[str, str | None]]:
-    """Return (name, size) pairs for the topic `name`, or for the topics on one page of the list."""
+    """Return (name, size) pairs for the topic given by the `name` argument, or else for the topics
+    on one page of the list of topics.
+    """
     known = (await session.cache.get(sizes_query(session))).of_topics
     if arguments.has("name"):
         names = [arguments.text("name")]
@@ -93,9 +97,10 @@ def _shown(topic: TopicDescription, arguments: Arguments) -> tuple[list[TopicPar
 
 
 async def partitions(session: Session, arguments: Arguments) -> Json:
-    """Return the current state of one page of a topic's partitions.
+    """Return the current state of the partitions on one page of a topic's partition list.
 
-    The offsets of the topic's groups are included only if they are available quickly.
+    The offsets of the groups that consume the topic are included only if they can be fetched
+    quickly.
     """
     topology, name = await session.topology(), arguments.text("name")
     topic_partitions, paging = _shown(topology.topic(name), arguments)
@@ -120,8 +125,8 @@ async def partitions(session: Session, arguments: Arguments) -> Json:
 
 
 def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> Query[Json]:
-    """Return the cached query for the offsets that a topic's first few groups have in the
-    partitions.
+    """Return a cacheable query for groups' offsets in the given partitions of one topic. The query
+    covers only the first few groups that consume the topic.
     """
 
     async def ask() -> Json:
@@ -145,7 +150,7 @@ def _readers_query(session: Session, topic_partitions: list[TopicPartition]) -> 
 
 
 def _readership_query(session: Session) -> Query[_Readership]:
-    """Return the cached query that finds the groups that consume each topic.
+    """Return a cacheable query that finds the groups that consume each topic.
 
     Kafka has no request for this, so the query fetches the offsets of all groups.
     """

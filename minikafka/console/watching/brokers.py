@@ -26,7 +26,9 @@ class BrokerCalls:
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
         self.silent: dict[int, asyncio.Task[Any]] = {}
-        """For each unresponsive broker, the request that will show whether it has recovered."""
+        """Maps each unresponsive broker to a pending request, whose outcome will show whether the
+        broker has recovered.
+        """
 
     async def each(self, ids: Iterable[int], call: Callable[[int], Awaitable[T]]) -> dict[int, T]:
         """Call each broker and return the responses that arrive within one second, by broker id."""

@@ -42,13 +42,16 @@ _SHRUNK: Final = (
 _EXPANDED: Final = "The replica has fetched all records up to the leader's high watermark."
 
 _Change = tuple[Tone, str, str]
-"""A partition change: its tone, its text with `{}` for the partition names, and its explanation."""
+"""Describes one change to a partition for the timeline. It holds the tone (the style in which the
+event is displayed), a text in which `{}` stands for the partition names, and an explanation.
+"""
 
 
 def changes_between(old: Topology, new: Topology) -> Iterator[TimelineEvent]:
-    """Yield an event for each difference between two topologies, with causes before their effects.
+    """Yield a timeline event for each difference between two snapshots of the cluster topology. An
+    event that causes other events is yielded before them.
 
-    Partitions with the same change share one event.
+    Partitions that changed in the same way share one event.
     """
     yield from _of_the_quorum(old, new)
     for broker in sorted(set(old.live) - set(new.live)):

@@ -21,11 +21,13 @@ _POINT_EVERY_MS: Final = 1900
 _MAX_EVENTS: Final = 200
 _EVENTS_SHOWN: Final = 60
 _SUBJECTS: Final = 100_000
-"""The maximum total number of topic and partition names in a timeline. A single event may name
-every partition of the cluster.
+"""The maximum total number of topic and partition names that a timeline stores. The limit is needed
+because a single event may name every partition of the cluster.
 """
 _GAP_MS: Final = 10_000
-"""If a sample is this much later than scheduled, the console assumes that no page was open."""
+"""If a sample is taken this much later than scheduled, the console assumes that it was not open in
+any browser in the meantime.
+"""
 
 
 class LruCache(Generic[K, V]):
@@ -79,7 +81,9 @@ class Rate(Generic[K]):
         self._counters: Mapping[K, int] = {}
 
     def add(self, at_ms: int, counters: Mapping[K, int], every_s: float = 0) -> None:
-        """Add a sample of the counters. `every_s` is the normal sampling interval."""
+        """Add a sample of the counters' current values. `every_s` is the normal interval between
+        samples, in seconds.
+        """
         before, elapsed_ms = self._counters, at_ms - self._at_ms
         if 0 <= elapsed_ms < _POINT_EVERY_MS:
             return
@@ -106,8 +110,8 @@ class TimelineEvent(NamedTuple):
         return sum(map(len, self.subjects.values()))
 
     def text_for(self, topic: str | None) -> str:
-        """Return the event's text for one topic, or for all topics with internal topics listed
-        last.
+        """Return the event's text, naming only the subjects of the given topic. If no topic is
+        given, the text covers all topics and lists internal topics last.
         """
         if not self.subjects:
             return self.text
@@ -127,7 +131,9 @@ def _own_first(topic: str) -> tuple[bool, str]:
 
 
 class Timeline:
-    """The most recent events with their observation times. `count` includes discarded events."""
+    """Holds the most recent events and the time at which each was observed. `count` is the total
+    number of events, including old events that have been discarded.
+    """
 
     def __init__(self) -> None:
         self.count = 0
@@ -136,8 +142,8 @@ class Timeline:
         self._polled_at_ms: int | None = None
 
     def poll(self, at_ms: int, found: Iterable[TimelineEvent], every_s: float = 0) -> None:
-        """Add the events found by one poll, preceded by a gap marker if the previous poll was long
-        ago.
+        """Add the events that one poll of the cluster found. If the previous poll was long ago,
+        first add an event that marks the gap in the timeline.
         """
         away_ms = 0 if self._polled_at_ms is None else at_ms - self._polled_at_ms
         self._polled_at_ms = at_ms
@@ -159,10 +165,10 @@ class Timeline:
         entries.append((self.count, at_ms, event))
 
     def shown(self, topic: str | None = None, after: int = 0) -> list[Json]:
-        """Return the events as JSON, newest first.
+        """Return the timeline's events as JSON, newest first.
 
-        If `topic` is given, omit events about other topics. Omit events whose number is not greater
-        than `after`.
+        If `topic` is given, omit events about other topics. Events are numbered consecutively, and
+        only those with a number greater than `after` are returned.
         """
         chosen = [
             (number, at_ms, each)

@@ -15,8 +15,8 @@ from minikafka_client import LogMark, PartitionInfo, TopicPartition
 
 _TIMEOUT_MS: Final = 3000
 _REPLICAS_A_SECOND: Final = 150
-"""How many replicas per second the console queries for their size, and likewise for their end
-offset. See ADR 46.
+"""The number of replicas per second whose log size the console queries. The same rate applies to
+queries for end offsets. See ADR 46.
 """
 
 
@@ -50,7 +50,8 @@ def _shares(
 async def leader_offsets(
     survey: Survey, topology: Topology, topic_partitions: Sequence[TopicPartition], mark: LogMark
 ) -> dict[TopicPartition, int]:
-    """Return an offset such as the high watermark for each partition whose leader responds in time.
+    """Return the offset selected by `mark`, such as the high watermark, for each partition whose
+    leader responds in time.
 
     `mark` must not be `LOG_END`.
     """
@@ -82,7 +83,7 @@ async def replica_offsets(
 
 
 def liveness_query(session: Session) -> Query[object]:
-    """Return the cached query that detects brokers that are unresponsive but not fenced."""
+    """Return a cacheable query that detects brokers that are unresponsive but not fenced."""
 
     async def ask() -> object:
         topology, describe = (
@@ -138,8 +139,8 @@ async def describe_partitions(
 
 
 def sizes_query(session: Session) -> Query[Sizes]:
-    """Return the cached query for all log sizes. Each run adds a point to the cluster's rate
-    charts.
+    """Return a cacheable query for the sizes of all logs. Each time the query runs, it adds a point
+    to the cluster's rate charts.
     """
 
     async def ask() -> Sizes:

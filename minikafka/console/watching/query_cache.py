@@ -21,15 +21,17 @@ _KEPT: Final = 64
 _ERROR_KEPT_S: Final = 0.5
 _BRIEF_WAIT_S: Final = 0.15
 _WAIT_S: Final = 0.5
-"""How long a request waits for a fresh result if an older result is available."""
+"""How long an HTTP request waits for a query to be refreshed if the cache still holds an older
+result of that query.
+"""
 
 
 class Query(NamedTuple, Generic[T]):
     """A cacheable query of the cluster.
 
-    `ttl_s` returns how long a result stays valid, which is longer for results that are
-    expensive for the brokers. If `outlives_changes` is true, the result stays cached when the user
-    changes something.
+    `ttl_s` is a function that returns how long a result stays valid. Results that are expensive for
+    the brokers to compute stay valid longer. If `outlives_changes` is true, the result stays cached
+    when the user changes the cluster through the console.
     """
 
     key: Hashable
@@ -82,7 +84,9 @@ class QueryCache:
         return value
 
     async def get_briefly(self, query: Query[T]) -> T | None:
-        """Wait briefly for a fresh result, then return the latest result or None."""
+        """Wait briefly for a fresh result of a query. Return the query's latest result, or None if
+        it has no result yet.
+        """
         entry = self._renewed(query)
         assert entry.task is not None, "_renewed() has started the query"
         await asyncio.wait([entry.task], timeout=_BRIEF_WAIT_S)

@@ -20,7 +20,9 @@ _STATES: Final = {
     "Empty": "The group has no members. Its committed offsets are kept.",
 }
 _WITHOUT_ASSIGNMENTS: Final = ("PreparingRebalance", "CompletingRebalance")
-"""In these states, the coordinator of a classic group does not report the members' assignments."""
+"""The group states in which the coordinator of a classic group does not report the members'
+assignments.
+"""
 _MEMBERS_SHOWN: Final = 20
 _ID_CHARACTERS: Final = 6
 
@@ -71,10 +73,10 @@ class GroupHistory:
 
 
 def member_names(members: Iterable[MemberDescription]) -> dict[str, str]:
-    """Return a display name for each member, by member id.
+    """Return a display name for each member of a group, keyed by member id.
 
-    Many clients use the same default client id, so duplicate names get the end of the member id
-    appended.
+    Many clients use the same default client id. If several members would have the same name, the
+    last characters of the member id are appended to each name.
     """
     names = {m.member_id: m.instance_id or m.client_id or m.member_id for m in members}
     counts = Counter(names.values())

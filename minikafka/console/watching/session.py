@@ -1,6 +1,8 @@
-"""Manages the console's session, which holds the connections, cached results and running scene.
+"""Manages the console's session, which holds the connections, the cached query results and any
+guided scene that is running.
 
-A session exists only while a page is open. The history of rates and events outlives it.
+A session exists only while the console is open in a browser. The history of rates and events is
+kept after the session closes.
 """
 
 from __future__ import annotations
@@ -27,8 +29,8 @@ from minikafka_client.schema_registry import SchemaRegistry
 logger = logging.getLogger("minikafka.console")
 
 Purpose = Literal["topology", "offsets", "sizes", "doctor", "records", "access", "other"]
-"""Selects one of the session's admin clients. A broker responds to each connection in order, so
-slow kinds of request use separate clients.
+"""The purpose of an admin client, which selects one of the session's clients. A broker answers the
+requests on a connection in order, so slow kinds of request use separate clients.
 """
 
 _CALL_TIMEOUT_MS: Final = 15_000
@@ -64,7 +66,7 @@ class Session:
         self.cache = QueryCache(self.scope)
         self.calls = BrokerCalls(self.scope)
         self.reads = asyncio.Semaphore(_READS_AT_ONCE)
-        """Limits how many requests hold records in memory at the same time."""
+        """Limits how many HTTP requests can hold fetched records in memory at the same time."""
         self.cleanup = AsyncExitStack()
         url = options.schema_registry
         self.registry = None if url is None else SchemaRegistry(url, timeout_ms=3000, max_lag_ms=0)
@@ -80,9 +82,9 @@ class Session:
         return given | {"allow_auto_create_topics": False}
 
     async def admin(self, purpose: Purpose = "other") -> Admin:
-        """Return the connected admin client for a purpose.
+        """Return the connected admin client that the session uses for the given purpose.
 
-        Raises ClientError if it cannot connect.
+        Raises ClientError if the client cannot connect to the cluster.
         """
         if purpose not in self._admins:
             timeout_ms = self.options.client.get("api_timeout_ms", _CALL_TIMEOUT_MS)
@@ -94,9 +96,10 @@ class Session:
         return admin
 
     async def survey(self, purpose: Purpose = "other") -> Survey:
-        """Return a new `Survey` for calls to `minikafka.operations`.
+        """Return a new `Survey`, which the functions in `minikafka.operations` use to query the
+        cluster.
 
-        Raises ClientError if it cannot connect.
+        Raises ClientError if the console cannot connect to the cluster.
         """
         return Survey(await self.admin(purpose))
 

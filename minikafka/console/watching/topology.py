@@ -57,9 +57,9 @@ class Topology:
 
     @cached_property
     def leader_counts(self) -> Counter[int]:
-        """The number of partitions that each broker leads.
+        """The number of partitions that each broker leads, keyed by broker id.
 
-        The key -1 counts leaderless partitions.
+        The entry for the id -1 is the number of partitions that have no leader.
         """
         return Counter(each.leader for each in self.partitions.values())
 
@@ -76,7 +76,8 @@ def is_under_replicated(partition: PartitionInfo) -> bool:
 
 
 async def read_topology(admin: Admin, calls: BrokerCalls, last: Topology | None) -> Topology:
-    """Fetch the topology from a broker that can reach the controller, preferably the one used last.
+    """Fetch the cluster topology from a broker that can reach the controller. Prefer the broker
+    that was used last time.
 
     An isolated broker also responds, but with stale metadata. Alternating between brokers would
     make leaders appear to change back and forth. Raises ClientError if no broker responds.

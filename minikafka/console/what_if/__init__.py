@@ -1,3 +1,5 @@
-"""The console's What if page, whose guided scenes inject failures into a test cluster and explain
-the effects.
+"""Implements the console's "What if" page, which offers guided scenes.
+
+A guided scene is a step-by-step demonstration that injects failures into a test cluster and
+explains their effects.
 """

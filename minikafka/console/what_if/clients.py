@@ -34,7 +34,7 @@ class TrackedRecord:
 
 @dataclass
 class Load:
-    """The record counts of a scene's background workload."""
+    """Counts the records of the workload that a guided scene runs in the background."""
 
     acknowledged: int = 0
     waiting: int = 0
@@ -43,7 +43,9 @@ class Load:
 
 
 class Clients:
-    """Creates the clients for a scene's topic and manages them and their tasks until `close`."""
+    """Creates the producers and consumers for a guided scene's topic. It owns these clients and
+    their tasks until `close` is called.
+    """
 
     def __init__(self, session: Session, topic: str) -> None:
         self.tracked_records: dict[str, TrackedRecord] = {}
@@ -62,9 +64,9 @@ class Clients:
         return await self._open.enter_async_context(made)
 
     async def consumer(self, name: str, group: str | None = None, **more: Any) -> Consumer:
-        """Create a consumer that reads the scene's topic from the beginning.
+        """Create a consumer that reads the guided scene's topic from the beginning.
 
-        If `group` is given, it is prefixed with the topic's name.
+        If `group` is given, the consumer's group id is `group` prefixed with the topic's name.
         """
         if group is not None:
             group = f"{self._topic}-{group}"
@@ -76,7 +78,9 @@ class Clients:
         return await self._open.enter_async_context(made)
 
     def send(self, producer: Producer, acks: Acks, *names: str) -> list[TrackedRecord]:
-        """Send one tracked record for each name, without waiting for acknowledgements."""
+        """Send one record for each of the given names and track its progress. Do not wait for the
+        acknowledgements.
+        """
 
         async def deliver(tracked: TrackedRecord) -> None:
             try:
@@ -91,7 +95,7 @@ class Clients:
         return [self.tracked_records[name] for name in names]
 
     async def start_reader(self) -> None:
-        """Start a consumer that marks each tracked record as read when it receives it."""
+        """Start a consumer that marks each tracked record as read when the record arrives."""
         consumer, self.has_reader = await self.consumer("reader"), True
 
         async def read() -> None:
@@ -149,7 +153,9 @@ class Clients:
             await asyncio.wait(self._tasks)
 
     async def close(self) -> None:
-        """Close the clients and delete their groups. Raises ClientError if a deletion fails."""
+        """Close the guided scene's clients and delete their consumer groups. Raises ClientError if
+        a group cannot be deleted.
+        """
         await self._open.aclose()
         admin = await self._session.admin()
         for group in self._groups:

@@ -36,7 +36,9 @@ FAULT_KINDS: Final = {
         "writes to it waits until it times out.",
     ),
 }
-"""For each kind of fault, the label for the affected node and an explanation for the user."""
+"""Maps each kind of fault to the label that is shown on the affected node and to an explanation for
+the user.
+"""
 
 
 class FaultInjector:
@@ -54,7 +56,9 @@ class FaultInjector:
         self._lock = asyncio.Lock()
 
     async def inject_fault(self, node: int, how: str) -> None:
-        """Inject the fault `how`, a key of `FAULT_KINDS`, into a node that has no fault yet."""
+        """Inject a fault into a node that has no fault yet. `how` is the kind of fault, and must be
+        a key of `FAULT_KINDS`.
+        """
         faults, others = self._cluster.faults, [n for n in self._cluster.addresses if n != node]
         begin: Callable[[int], Fault] = {
             "stop": faults.stop,
@@ -91,7 +95,9 @@ class FaultInjector:
         await self._run_shielded(end)
 
     async def heal_all(self) -> None:
-        """Remove all of the scene's faults, including any that are still being injected."""
+        """Remove all faults that the guided scene has injected, including any that are still being
+        injected.
+        """
         await self._run_shielded(lambda: None)
         await self.heal(*self._faults)
 

@@ -10,7 +10,9 @@ from typing import Final, NamedTuple
 
 
 class Term(NamedTuple):
-    """A glossary entry. `pattern` matches forms of the term other than its name and its plural."""
+    """A glossary entry. `pattern` is a regular expression for any other forms of the term, besides
+    its name and the plural of its name.
+    """
 
     name: str
     meaning: str
@@ -98,9 +100,10 @@ TERMS: Final = (
 
 
 def new_terms(text: str, known: set[Term]) -> list[Term]:
-    """Return the terms that `text` needs and that are not in `known`, and add them to `known`.
+    """Return the glossary terms that occur in `text` and are not yet in `known`, and add them to
+    `known`.
 
-    The result includes the terms that their definitions use.
+    The result also includes any unknown terms that occur in the definitions of those terms.
     """
     found: list[Term] = []
     for term in reversed(TERMS):

@@ -127,8 +127,8 @@ class SceneRunner:
             session.cleanup.push_async_callback(self._clean_up, session)
 
     async def _next(self, _: Session, arguments: Arguments) -> None:
-        """Advance to the next step if `after` is the current step, so that a double click skips
-        nothing.
+        """Advance the running scene to its next step, but only if `after` is the current step. This
+        check keeps a double click from skipping a step.
         """
         playing, after = self._playing, arguments.number("after")
         if playing and playing.number == after and playing.step and playing.step.next:
@@ -140,7 +140,9 @@ class SceneRunner:
             raise RequestError(failure, HTTPStatus.CONFLICT)
 
     async def _clean_up(self, session: Session) -> str | None:
-        """Stop the session's scene and clean up. Return an error message if the cleanup fails."""
+        """Stop the guided scene that is running in the session, and remove what the scene created.
+        Return an error message if the cleanup fails.
+        """
         async with self._lock:
             playing = self._playing
             if playing is None or playing.session is not session:

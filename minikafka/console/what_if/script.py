@@ -32,8 +32,8 @@ class Scene(NamedTuple):
 
     `play` acts on the cluster and yields each step after observing its outcome. `answer` names the
     page in docs/answers that measures the same behavior, and `brokers` is the number of brokers
-    required. The terms in `prologue` are explained before the scene starts. The diagram shows other
-    terms only after a step has explained them.
+    required. The glossary terms in `prologue` are explained before the scene starts. The scene's
+    diagram shows any other term only after a step has explained that term.
     """
 
     name: str

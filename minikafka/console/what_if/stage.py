@@ -45,7 +45,9 @@ class Stage:
         self.faults = FaultInjector(cluster, session.scope)
         self.handovers: list[Json] = []
         self.seen = found
-        """The topology from the most recent poll during a wait."""
+        """The cluster topology that was fetched most recently while the scene waited for a
+        condition.
+        """
         self._session = session
         self._found = found
         self._has_topic = False
@@ -64,17 +66,19 @@ class Stage:
         await self.until("the topic exists", lambda: self.topic in self.seen.topics)
 
     async def spread_topic(self, partition_count: int) -> None:
-        """Create the scene's topic with up to three replicas per partition, assigned round-robin.
+        """Create the scene's topic with up to three replicas per partition, assigned to the brokers
+        in round-robin order.
 
-        With more than one replica, min.insync.replicas allows one of them to fail.
+        If the partitions have more than one replica, min.insync.replicas is set so that one replica
+        can fail.
         """
         ring, copies = self.nodes * (partition_count + 3), min(3, len(self.nodes))
         replicas = [ring[first : first + copies] for first in range(partition_count)]
         await self.create_topic(replicas, max(1, copies - 1))
 
     async def inject_fault(self, node: int, how: str) -> None:
-        """Inject the fault `how`, a key of `FAULT_KINDS`, into a node and add an event to the
-        timeline.
+        """Inject a fault into a node and add an event to the timeline. `how` is the kind of fault,
+        and must be a key of `FAULT_KINDS`.
         """
         label, why = FAULT_KINDS[how]
         self.note(TimelineEvent("bad", f"Broker {node} is {label}.", why))
@@ -165,8 +169,8 @@ class Stage:
         }
 
     async def still(self) -> Json:
-        """Return a snapshot of the diagram, retrying until every replica has reported its
-        offsets.
+        """Return a snapshot of the scene's state for display in the diagram. Retry until every
+        replica has reported its offsets.
         """
         taken: Json = {}
 
@@ -180,7 +184,9 @@ class Stage:
         return taken
 
     def note(self, event: TimelineEvent) -> None:
-        """Add an event to the timeline that cannot be derived from the cluster's metadata."""
+        """Add an event to the timeline. Use this method for events that the console cannot derive
+        from the cluster's metadata.
+        """
         self._session.history.timeline.add(self._session.now_ms(), event)
 
     async def close(self) -> None:

@@ -1,5 +1,5 @@
-"""Diagnoses why a client cannot connect to the brokers, or reaches a different node than
-advertised.
+"""Diagnoses why a client cannot connect to the brokers, and detects advertised addresses that lead
+to the wrong node.
 """
 
 from __future__ import annotations
@@ -93,7 +93,9 @@ def obstacle_text(probe: Probe) -> str:
 
 
 def judge_connection(connection_path: ConnectionPath) -> Iterator[Finding]:
-    """Yield findings for the bootstrap addresses, then for the advertised addresses."""
+    """Yield findings about problems with the bootstrap addresses, and then about problems with the
+    addresses that the brokers advertise.
+    """
     for probe in connection_path.bootstrap:
         yield from _judge_bootstrap(probe)
     entry_probes = responding_bootstrap_brokers(connection_path)
@@ -109,7 +111,9 @@ def judge_connection(connection_path: ConnectionPath) -> Iterator[Finding]:
 
 
 def responding_bootstrap_brokers(connection_path: ConnectionPath) -> list[Probe]:
-    """Return the probes of the bootstrap addresses that returned a list of brokers."""
+    """Return the probe results of those bootstrap addresses at which a node responded with a list
+    of brokers.
+    """
     return [each for each in connection_path.bootstrap if each.nodes and _is_broker(each)]
 
 
@@ -207,8 +211,8 @@ def _judge_advertised(
 def _describe_other_node(
     connection_path: ConnectionPath, broker_id: int, probe: Probe
 ) -> str | None:
-    """Describe the node that responds at a broker's address, or return None if it is that
-    broker.
+    """Describe the unexpected node that responds at a broker's advertised address. Return None if
+    the expected broker responds there.
     """
     if probe.is_controller:
         return "that address is a controller listener"

@@ -21,18 +21,20 @@ if TYPE_CHECKING:
     from minikafka_client import TopicPartition
 
 OVERDUE_MS: Final = 45_000
-"""By default, all common clients commit more often than this. The slowest is Kafka Streams, at 30
-s.
+"""An interval within which all common clients commit their offsets by default. Kafka Streams has
+the longest default interval, 30 seconds.
 """
 CONCLUSIVE_MS: Final = 6_000
-"""The shortest conclusive observation. It exceeds a default rebalance and the 5 s auto-commit
-interval.
+"""The shortest time for which a group must be observed before it can be reported as stuck. It is
+longer than a rebalance with default settings, and longer than the auto-commit interval of 5
+seconds.
 """
 _LONG_TRANSACTION_MS: Final = 60_000
 """The default of transaction.timeout.ms."""
 _SAMPLES_OF_EMPTY_GROUP: Final = 5
 _MARKER: Final = 1
-"""The lag to tolerate, because a trailing transaction marker counts as lag but is never committed.
+"""The amount of lag that is tolerated. A transaction marker at the end of a log counts as lag, but
+consumers never commit an offset past it.
 """
 _REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
 _NOT_READY: Final = "NotReady"
@@ -44,7 +46,9 @@ _TOO_SLOW: Final = (
 
 
 def is_worth_watching(samples: Sequence[GroupLag]) -> bool:
-    """Return whether the samples of a group do not yet show that the group is healthy."""
+    """Return whether a group needs further observation, because the samples taken so far do not
+    show that it is healthy.
+    """
     last = samples[-1]
     if last.group.state in (*_REBALANCING, _NOT_READY) or stalled_partitions(samples):
         return True
@@ -94,7 +98,9 @@ def _has_progressed(before: PartitionProgress, after: PartitionProgress) -> bool
 
 
 def judge_activity(activity: Activity) -> Iterator[Finding]:
-    """Yield findings for open transactions, then for groups that no transaction is blocking."""
+    """Yield findings about open transactions. Then yield findings about groups that have problems
+    although no transaction blocks them.
+    """
     held: set[str] = set()
     by_id: dict[object, list[OpenTransaction]] = {}
     for each in activity.transactions:

@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 _USUAL_FILE_LIMIT: Final = 1024
 _CROWDED: Final = 0.8
 _CROWDED_BY_CONNECTIONS: Final = 0.5
-"""The share of the file limit that connections may use. minikafka reserves the other descriptors
-for log files, and starts rejecting clients soon after this point.
+"""The fraction of a node's open file limit that connections may use before the doctor reports a
+problem. minikafka reserves the other file descriptors for log files, and starts rejecting clients
+soon after this fraction is exceeded.
 """
 ANOTHER_CLUSTER: Final = (
     "Mount the volume that belongs to this node, or start the node with the volume's cluster id. "
@@ -37,7 +38,9 @@ def cluster_id_of(host: Host) -> str | None:
 
 
 def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> Iterator[Finding]:
-    """Yield the findings for a node's machine. `cluster_id` is the id given at startup, if any."""
+    """Yield findings about problems on a node's machine. `cluster_id` is the cluster id with which
+    the node is started, if any.
+    """
     for directory in host.directories:
         yield from _access(host, directory)
         yield from _identity(settings, directory, cluster_id, cluster_id_of(host))
@@ -49,7 +52,9 @@ def judge_host(settings: BrokerSettings, host: Host, cluster_id: str | None) -> 
 
 
 def judge_closed_port(host: Host, probe: Probe) -> Finding:
-    """Return the finding for a node whose listener accepts no connections for no known reason."""
+    """Return the finding for a node whose listener accepts no connections, when no other check has
+    found the cause.
+    """
     problem, at = f"at {probe.address} {obstacle_text(probe)}.", (str(probe.address),)
     if host.process is not None:
         remedy = (

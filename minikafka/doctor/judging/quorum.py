@@ -74,7 +74,9 @@ def judge_quorum(
 
 
 def _voter_problem(probe: Probe, voter_id: int | None, cluster_id: str | None) -> str | None:
-    """Describe what is wrong at a voter's address as the end of a sentence, or return None."""
+    """Describe what is wrong with the node at a voter's address, or return None if nothing is
+    wrong. The description is a phrase such as "belongs to another cluster".
+    """
     if probe.obstacle is not None:
         return f"is unavailable because {obstacle_text(probe)}"
     if not probe.is_controller:

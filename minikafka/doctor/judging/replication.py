@@ -37,7 +37,9 @@ _ON_ITS_MACHINE: Final = (
 
 
 def judge_replication(state: ClusterState) -> Iterator[Finding]:
-    """Yield the findings about nodes and replication, with causes before their effects."""
+    """Yield findings about problems with nodes and replication. A problem that causes other
+    problems is yielded before them.
+    """
     yield from _nodes(state)
     yield from _internal_topics(state)
     yield from _offline(state)

@@ -26,8 +26,8 @@ _BY_BROKERS_CLOCK: Final = ("message.timestamp.type", "LogAppendTime")
 
 
 class _Topic(NamedTuple):
-    """The retention settings and sizes of a topic with the delete policy. A limit of -1 is
-    unlimited.
+    """The retention settings and partition sizes of a topic whose cleanup policy includes "delete".
+    A retention limit of -1 means that there is no limit.
     """
 
     name: str
@@ -46,9 +46,10 @@ def is_nearly_full(total_bytes: int, usable_bytes: int) -> bool:
 
 
 def judge_retention(state: ClusterState) -> Iterator[Finding]:
-    """Yield the findings about retention.
+    """Yield findings about problems with retention.
 
-    Ages are based on the cluster's clock, as retention is.
+    The age of a record is measured with the cluster's clock, because the brokers use that clock to
+    apply retention.
     """
     now_ms = state.wall_ms + state.clock_ahead_ms
     topics = _deleting_topics(state)

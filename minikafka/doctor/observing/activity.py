@@ -86,8 +86,8 @@ async def observe_activity(
 
 
 def _most_active(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
-    """Return the ids of the groups to check: rebalancing groups first, then stable, then empty
-    ones.
+    """Return the ids of the groups to check. Groups that are rebalancing come first, followed by
+    stable groups and then by empty groups.
     """
     if len(groups) > _GROUPS_MAX:
         survey.record_gap(

@@ -124,8 +124,8 @@ def _largest_topics(
 async def _record_times(
     survey: Survey, health: Health, names: Sequence[str]
 ) -> tuple[dict[TopicPartition, RecordTimes], list[TopicPartition]]:
-    """Return the timestamps of the partitions with records, and the partitions that were
-    emptied.
+    """Return the record timestamps of the partitions that contain records. Also return the
+    partitions whose records have all been deleted.
     """
     topics = {name: health.topics[name] for name in names if not health.topics[name].is_internal}
     offline = set(health.offline)

@@ -29,7 +29,9 @@ if TYPE_CHECKING:
 
 _LOCK: Final = ".lock"
 _ENTRIES_MAX: Final = 200_000
-"""The maximum number of files to check in one log directory, which takes about a second."""
+"""The maximum number of files to check in one log directory. Checking this many files takes about a
+second.
+"""
 _FULL_ACCESS: Final = os.R_OK | os.W_OK | os.X_OK
 
 
@@ -210,10 +212,11 @@ def _find_process(directory: str) -> Process | None:
 
 
 def _is_this_node(folder: Path, directory: str) -> bool:
-    """Return whether a process uses the directory that the relative path refers to here, if that
-    exists.
+    """Return whether the relative path `directory` refers to the same log directory for another
+    process as it does for this process.
 
-    Nodes in other working directories may have the same relative `log.dirs`.
+    The check is needed because nodes in other working directories may have the same relative
+    `log.dirs`. Return True if this process finds no lock file at that path to compare with.
     """
     ours = Path(directory) / _LOCK
     return not ours.exists() or ours.samefile(folder / "cwd" / directory / _LOCK)

@@ -98,7 +98,9 @@ async def probe_connection_path(
 def _with_lasting_differences(
     before: Collection[Probe], after: dict[Address, Probe]
 ) -> dict[Address, Probe]:
-    """Return the earlier probe results without the topics that were being created or deleted."""
+    """Compare two rounds of probes, and return the results of the first round without the topics
+    that appeared or disappeared in between. Those topics were being created or deleted.
+    """
     passing: set[str] = set()
     for each in before:
         if after[each.address].obstacle is None:
@@ -109,9 +111,10 @@ def _with_lasting_differences(
 async def probe_all(
     addresses: Iterable[Address], connector: Connector, expected_ids: Collection[int] = ()
 ) -> dict[Address, Probe]:
-    """Probe all addresses concurrently.
+    """Probe all of the given addresses concurrently, and return the results by address.
 
-    A node's id is identified among `expected_ids` and the node ids in its response.
+    To determine the id of a node, the probe tries the ids in `expected_ids` and the node ids that
+    the node lists in its response.
     """
     probes = (_probe(address, connector, expected_ids) for address in dict.fromkeys(addresses))
     return {each.address: each for each in await asyncio.gather(*probes)}

@@ -6,7 +6,9 @@ from typing import Final
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 _PIECE_BYTES: Final = 256 << 10
-"""The size of each output chunk. Resizing one buffer of tens of megabytes would take 10 ms."""
+"""The size of each chunk of output. The output is split into chunks because resizing a single
+buffer of tens of megabytes would take 10 ms.
+"""
 
 
 def label(name: str, value: str) -> str:
@@ -17,7 +19,8 @@ def label(name: str, value: str) -> str:
 
 
 class Family:
-    """The samples of one metric, which the text format requires to be adjacent.
+    """Holds all samples of one metric, because the Prometheus text format requires them to appear
+    on consecutive lines.
 
     Samples are stored as text, because a million sample objects would slow down garbage collection.
     """
@@ -45,11 +48,15 @@ class Exposition:
         self._families: dict[str, Family] = {}
 
     def gauge(self, name: str, help_text: str) -> Family:
-        """Return the family for a gauge, which is a value that can increase and decrease."""
+        """Return the `Family` that collects the samples of a gauge. A gauge is a metric that can
+        increase and decrease.
+        """
         return self._family(name, "gauge", help_text)
 
     def counter(self, name: str, help_text: str) -> Family:
-        """Return the family for a counter, which only increases while the process runs."""
+        """Return the `Family` that collects the samples of a counter. A counter is a metric that
+        only increases while the process runs.
+        """
         return self._family(name, "counter", help_text)
 
     def _family(self, name: str, kind: str, help_text: str) -> Family:

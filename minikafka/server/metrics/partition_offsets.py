@@ -33,9 +33,13 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.metrics")
 
 _ANSWER_TIMEOUT_S: Final = 2.0
-"""The time to wait for other brokers, which is well below Prometheus's 10 s scrape timeout."""
+"""How long a scrape waits for other brokers to report their offsets. This is well below
+Prometheus's scrape timeout of 10 seconds.
+"""
 _PARTITIONS_PER_REQUEST: Final = 200
-"""The size limit of a request, so that it blocks the other broker for only a few milliseconds."""
+"""The limit on the size of one ListOffsets request, chosen so that the request blocks the receiving
+broker for only a few milliseconds.
+"""
 _MARKS_MAX: Final = 64
 _CONSUMER: Final = -1
 LATEST: Final = -1
@@ -43,7 +47,9 @@ EARLIEST: Final = -2
 
 
 class OffsetHistory:
-    """The end (or start) offsets of a log that scrapes have seen, and when each was first seen."""
+    """Records the offsets that successive scrapes have observed for one partition, and when each
+    offset was first observed. A history holds either end offsets or log start offsets.
+    """
 
     __slots__ = ("_offsets", "_seen_ms", "is_current", "topic_id")
 
@@ -83,21 +89,29 @@ class OffsetHistory:
         return max(0, self.offset - offset)
 
     def lag_ms(self, offset: int, now_ms: int) -> int:
-        """Return the time since a scrape first saw the record at `offset`, or 0 if none has."""
+        """Return the number of milliseconds since a scrape first observed that the record at
+        `offset` exists. Return 0 if no scrape has observed that record.
+        """
         first = bisect_right(self._offsets, offset)
         return now_ms - self._seen_ms[first] if first < len(self._offsets) else 0
 
 
 class PartitionOffsets:
-    """Keeps an offset history for each partition that this broker's groups consume."""
+    """Keeps an offset history for each partition that is consumed by a group that this broker
+    coordinates.
+    """
 
     def __init__(self, services: BrokerServices, timestamp: int) -> None:
-        """Pass LATEST as `timestamp` for high watermarks, or EARLIEST for log start offsets."""
+        """Create an empty set of histories. Pass LATEST as `timestamp` to track high watermarks, or
+        EARLIEST to track log start offsets.
+        """
         self._services = services
         self._timestamp = timestamp
         self._histories: dict[tuple[str, int], OffsetHistory] = {}
         self._pending: dict[int, list[tuple[str, int]]] = {}
-        """The partitions still to request from each leader, until that leader finishes or fails."""
+        """Maps each leader to the partitions whose offsets still have to be requested from it. A
+        leader's entry is removed when its requests have finished or failed.
+        """
         self._answered = asyncio.Event()
         self._deadline_s = 0.0
         self._was_denied = False

@@ -16,10 +16,11 @@ class RecentIncrease:
         self._marks = deque([(now_s, value)])
 
     def observe(self, value: float, now_s: float) -> tuple[float, float]:
-        """Record the counter's value, and return its increase and the elapsed seconds.
+        """Record the counter's current value. Return how much the counter has increased recently,
+        and over how many seconds.
 
-        Both are measured from the latest scrape that is at least a minute old, or else from the
-        initial value.
+        Both numbers are measured from the latest scrape that is at least a minute old. If there is
+        no such scrape, they are measured from the counter's initial value.
         """
         marks = self._marks
         while len(marks) > 1 and now_s - marks[1][0] >= _WINDOW_S:

@@ -56,7 +56,9 @@ class Scraper:
                 self._requests = RequestTimes(dispatcher)
 
     async def write(self, out: Exposition) -> None:
-        """Write all metrics that are available in the node's current phase."""
+        """Write all metrics that are available in the node's current phase of startup, operation or
+        shutdown.
+        """
         async with self._one_at_a_time:
             self._load.write(out)
             await in_slices(write_descriptors(out))

@@ -34,7 +34,9 @@ class Phase(Enum):
 
     @property
     def is_disk_bound(self) -> bool:
-        """Whether the phase's duration grows with the data on disk and may block the event loop."""
+        """Whether this phase takes longer the more data is on disk. Such a phase may block the
+        event loop.
+        """
         return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
 
 

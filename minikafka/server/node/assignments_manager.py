@@ -1,9 +1,10 @@
-"""Reports to the controller when a replica's log directory differs from the metadata (KIP-858).
+"""Notifies the controller when a replica is in a different log directory than the cluster metadata
+records (KIP-858).
 
-This happens to all replicas after a disk is replaced. It also happens to new replicas if the
-controller lets the broker choose the directory, as Apache Kafka's controller does. The controller
-needs the right directories to elect new leaders when a directory fails. It also cannot elect a
-replica whose recorded directory no longer exists.
+This happens to all replicas on a disk after the disk is replaced. It also happens to new replicas
+if the controller lets the broker choose the directory, as Apache Kafka's controller does. The
+controller needs to know the right directories to elect new leaders when a directory fails. The
+controller also cannot elect a replica whose recorded directory no longer exists.
 """
 
 from __future__ import annotations
@@ -33,7 +34,9 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.broker")
 
 _PAUSE_S = 0.5
-"""The pause between requests, which lets the metadata catch up and more changes accumulate."""
+"""The pause between AssignReplicasToDirs requests. During the pause, the broker's metadata can
+catch up and more changes can accumulate.
+"""
 _REPLICAS_PER_REQUEST = 2250
 """The maximum number of replicas per request, which is the same as in Apache Kafka."""
 
@@ -96,7 +99,9 @@ class AssignmentsManager:
             self._found.set()
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
-        """Return a replica's actual directory if it differs from the metadata, otherwise None."""
+        """Return the log directory that holds a replica if the metadata records a different
+        directory for that replica. Otherwise return None.
+        """
         found = self._image.partition(topic, index)
         recorded = None if found is None else found.directory_of(self._node_id)
         if found is None or recorded is None:

@@ -13,7 +13,9 @@ def ready_line(
     log_dirs: Sequence[str],
     metrics: str | None = None,
 ) -> str:
-    """Return the JSON ready line. `bootstrap` and `port` refer to the first client listener."""
+    """Return the line of JSON that a node prints when it is ready. The fields `bootstrap` and
+    `port` refer to the first client listener.
+    """
     import json
 
     listeners = {

@@ -64,7 +64,9 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.broker")
 
 RESIGN_TIMEOUT_S = 1.0
-"""The time to wait for a new quorum leader. With a majority, an election takes a tenth of this."""
+"""How long a quorum leader that is shutting down waits for its successor to be elected. If a
+majority of the voters is running, an election takes a tenth of this time.
+"""
 
 
 _STARTUP_ERRORS = (
@@ -297,7 +299,9 @@ class Broker:
         await self._close()
 
     async def _close(self) -> None:
-        """Release all resources, closing each component before its dependencies."""
+        """Release all of the node's resources. Each component is closed before the components that
+        it depends on.
+        """
         if self._metrics is not None:
             self._metrics.close()
         if self._server is not None:

@@ -1,7 +1,9 @@
 """Implements `minikafka-broker`, which loads the configuration and runs a node.
 
-The exit status is 0 after SIGTERM, SIGINT or SIGHUP, 1 if the node fails to start or fails later,
-and 2 for invalid arguments or settings. A second signal exits with 128 plus the signal number.
+The exit status is 0 after a graceful shutdown on SIGTERM, SIGINT or SIGHUP, 1 if the node fails to
+start or fails later, and 2 for invalid arguments or settings. If a SIGTERM or SIGINT arrives at
+least 0.2 seconds after the first signal, the process exits immediately with status 128 plus the
+signal number. Any other repeated signal is ignored.
 """
 
 import logging
@@ -94,7 +96,9 @@ def _usage_error(text: str) -> int:
 
 
 def _load(line: CommandLine) -> LoadedConfig:
-    """Load the settings from all sources, on top of the defaults implied by the command line."""
+    """Load the node's settings from all sources. These settings override the defaults that
+    command-line options such as `--dev` imply.
+    """
     from_file = None if line.file is None else read_properties(line.file)
     defaults = dict(ALONE) if from_file is None else {}
     if line.dev:

@@ -29,10 +29,11 @@ Provider = Callable[[str, str], str | None]
 def resolve_references(
     values: Mapping[str, str], environ: Mapping[str, str]
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """Return `values` with all references resolved, and the original text of each changed value.
+    """Resolve the `${PROVIDER:PATH:KEY}` references in the settings in `values`.
 
-    Raises `SettingError` if a provider is unsupported or a reference is invalid. The error message
-    never contains a resolved value.
+    Return the resolved settings, and the original text of each value that changed. Raises
+    `SettingError` if a provider is unsupported or a reference is invalid. The error message never
+    contains a resolved value.
     """
     providers = {
         name: _provider(name, values, environ)
@@ -97,7 +98,7 @@ def _environment(key: str, values: Mapping[str, str], environ: Mapping[str, str]
 
 
 def _files(is_allowed: Callable[[str], bool]) -> Provider:
-    """Return a provider that reads keys from properties files."""
+    """Return a config provider that looks up values in properties files."""
     read: dict[str, dict[str, str]] = {}
 
     def entry(path: str, wanted: str) -> str | None:

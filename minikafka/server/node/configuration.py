@@ -73,7 +73,9 @@ def load(
 
 
 def load_file(path: str, environ: Mapping[str, str]) -> LoadedConfig:
-    """Load only a server.properties file. `environ` is used only to resolve references."""
+    """Load settings from a server.properties file and from no other source. The environment
+    variables in `environ` are used only to resolve references to config providers.
+    """
     from_file = read_properties(path)
     _require_settings(from_file)
     resolved, references = _without_references(from_file, environ)

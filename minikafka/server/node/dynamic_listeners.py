@@ -78,7 +78,9 @@ class DynamicListeners:
             logger.info("closed listener %s", name)
 
     async def _open(self, listener: Listener) -> list[tuple[str, int]]:
-        """Open `listener`, and return its previous ports, which the caller must close later."""
+        """Open `listener`. Return any ports on which the listener was open before and that the
+        caller must close later.
+        """
         listeners = self._listeners
         former = listeners.configured.get(listener.name)
         ports = [(name, port) for name, _, port in listeners.addresses if name == listener.name]

@@ -16,12 +16,14 @@ SECRETS: Final = "/etc/kafka/secrets"
 
 
 def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[str, str]:
-    """Return the settings that the key store and trust store variables define.
+    """Return the settings that the environment variables for the key store and the trust store
+    define.
 
-    The images' script reads the variables only if an advertised listener's name ends in `SSL`, and
-    reads the trust store variables only if client certificates are requested. In other cases, this
-    function uses a variable only if its file exists and no other variable sets the same key. Raises
-    `OSError` or `TextFileError` if a password file cannot be read.
+    The startup script of the container images reads these variables only if an advertised
+    listener's name ends in `SSL`. It reads the trust store variables only if client certificates
+    are requested. In the cases that the script ignores, this function uses a variable only if the
+    file that it names exists and no other variable defines the same setting. Raises `OSError` or
+    `TextFileError` if a password file cannot be read.
     """
     has_tls = "SSL://" in environ.get("KAFKA_ADVERTISED_LISTENERS", "")
     asks_clients = environ.get("KAFKA_SSL_CLIENT_AUTH") in ("required", "requested")

@@ -50,7 +50,9 @@ _REGISTER_RETRY_S = 0.5
 _UNFENCE_RETRY_S = 0.01
 _SHUTDOWN_RETRY_S = 0.05
 _FIRST_SHUTDOWN_TIMEOUT_S = 0.25
-"""The time to wait for the first response before checking whether a controller can be elected."""
+"""How long a broker that is shutting down waits for the controller's first response. After this
+time, the broker checks whether a controller can still be elected.
+"""
 
 # Retrying cannot fix these errors. All other errors are temporary, such as the unexpired session of
 # a previous process, a controller failover, or a full disk on the controller.
@@ -195,8 +197,10 @@ class BrokerLifecycleManager:
         self._heartbeat_now.set()
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """React to a committed metadata change, sending a heartbeat early if the controller needs
-        it.
+        """Handle a committed metadata change.
+
+        Send a heartbeat immediately if this broker was fenced or unregistered, or if another broker
+        is in controlled shutdown.
         """
         self._applied.set()
         for broker_id in delta.changed_brokers:
@@ -242,7 +246,8 @@ class BrokerLifecycleManager:
     async def shut_down(
         self, timeout_s: float, *, may_have_majority: Callable[[], Awaitable[bool]]
     ) -> None:
-        """Perform a controlled shutdown, in which the controller moves the leaderships away.
+        """Perform a controlled shutdown, in which the controller moves this broker's partition
+        leaderships to other brokers.
 
         The broker gives up after `timeout_s`, or as soon as no controller can be elected. The
         latter happens to the last brokers when a whole cluster is stopped.
@@ -266,7 +271,9 @@ class BrokerLifecycleManager:
             logger.warning("controlled shutdown failed: timed out after %s s", timeout_s)
 
     async def _may_shut_down(self, answer_timeout_s: float) -> bool:
-        """Send a shutdown heartbeat, and return whether the controller allowed it in time."""
+        """Send a heartbeat that requests a shutdown. Return whether the controller responded in
+        time and allowed the broker to shut down.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(answer_timeout_s):
                 return (await self._heartbeat(want_shut_down=True)).should_shut_down

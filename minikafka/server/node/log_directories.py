@@ -97,8 +97,9 @@ class LogDirectories:
         self._directories.append(directory)
 
     def _open_new(self, image: MetadataImage) -> None:
-        """Format and open the empty directories, unless one may be the mount point of a missing
-        disk.
+        """Format and open the empty log directories. If the metadata places replicas of this broker
+        in a directory that is missing, leave the empty directories offline, because one may be the
+        mount point of the missing disk.
         """
         if not self._unformatted:
             return
@@ -185,14 +186,16 @@ class LogDirectories:
             await self._cleaner.stop()
 
     async def close(self, broker_epoch: int) -> None:
-        """Close the logs and write the clean shutdown markers, if the logs were ever loaded."""
+        """Close the logs and write the clean shutdown marker files. Nothing is marked as clean if
+        the logs were never loaded.
+        """
         replicas, self._replicas = self._replicas, None
         if replicas is not None:
             await replicas.close(broker_epoch)
             self._directories = []
 
     async def abandon(self) -> None:
-        """Close the directories that are still open without marking them clean."""
+        """Close the log directories that are still open, without writing clean shutdown markers."""
         directories, self._directories = self._directories, []
         for directory in directories:
             await directory.close(clean=False)
@@ -200,7 +203,9 @@ class LogDirectories:
     # -- the directories --------------------------------------------------------------------------
 
     def previous_broker_epoch(self) -> int:
-        """Return the broker epoch of the last shutdown, or -1 unless all directories were clean."""
+        """Return the broker epoch that was recorded at the last shutdown. Return -1 unless all log
+        directories were shut down cleanly and record the same epoch.
+        """
         epochs = {directory.previous_broker_epoch for directory in self._directories}
         return epochs.pop() if len(epochs) == 1 else -1
 

@@ -28,7 +28,9 @@ _LINES_PER_KIND_OF: Final = {
     "minikafka.log": 10_000,  # This logger reports corruption and truncation during recovery.
 }
 LINES_PER_REASON: Final = 10
-"""The limit per window for connection messages that differ only in their numbers."""
+"""The maximum number of log messages about connections, per time window, that differ only in the
+numbers that they contain.
+"""
 _OF_CONNECTIONS: Final = "minikafka.network"
 _NUMBERS: Final = re.compile(r"\d+")
 _MESSAGE_LENGTH_MAX: Final = 4000
@@ -49,7 +51,9 @@ def set_up_logging(level: str, line_format: str) -> None:
 
 
 def print_line(stream: TextIO | None, text: str) -> None:
-    """Print a line after flushing the log, without blocking for long if nobody reads the stream."""
+    """Flush the node's log output, and then print a line to a stream. This function does not block
+    for long if no process reads the stream.
+    """
     if stream is not None:
         for handler in logging.getLogger().handlers:
             handler.flush()
@@ -59,7 +63,8 @@ def print_line(stream: TextIO | None, text: str) -> None:
 
 
 class TextFormatter(logging.Formatter):
-    """Formats records as in Kafka, `[time] LEVEL text (logger)`, but includes the time zone.
+    """Formats log records as `[time] LEVEL text (logger)`. This is Kafka's format, except that the
+    time includes the time zone.
 
     A traceback follows on indented lines.
     """
@@ -73,7 +78,9 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """Formats each record as ASCII JSON with time, level, logger, message and any exception."""
+    """Formats each log record as an ASCII-only JSON object that contains the time, the level, the
+    logger, the message and any exception.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         import json
@@ -97,9 +104,9 @@ def _local_time(record: logging.LogRecord) -> str:
 
 
 def _message(record: logging.LogRecord) -> str:
-    """Return the record's message, shortened in the middle if it is too long.
+    """Return the message of a log record. If the message is too long, remove its middle part.
 
-    Long names usually appear in the middle, while the end says what happened.
+    Long names usually appear in the middle of a message, while the end says what happened.
     """
     text, half = record.getMessage(), _MESSAGE_LENGTH_MAX // 2
     return text if len(text) <= _MESSAGE_LENGTH_MAX else f"{text[:half]}[...]{text[-half:]}"
@@ -134,7 +141,9 @@ class LogOutput(logging.Handler):
             self._write(_own_line("failed to format the log message %r", record.msg))
 
     def flush(self) -> None:
-        """Report suppressed and dropped lines, and wait briefly for the output to be written."""
+        """Log how many lines were suppressed or dropped, and wait briefly for the log output to be
+        written.
+        """
         self._writer.flush()
         self._report_suppressed()
         self._report_dropped()

@@ -1,8 +1,8 @@
 """Runs a node as a process, and manages its event loop, signals and exit status.
 
-SIGTERM, SIGINT and SIGHUP trigger a graceful shutdown, or cancel a startup in progress. A second
-SIGTERM or SIGINT exits immediately. This module also applies process-wide settings, such as the
-file descriptor limit.
+SIGTERM, SIGINT and SIGHUP trigger a graceful shutdown, or cancel a startup in progress. If a
+SIGTERM or SIGINT arrives at least 0.2 seconds after the first signal, the process exits
+immediately. This module also applies process-wide settings, such as the file descriptor limit.
 """
 
 import asyncio
@@ -67,7 +67,9 @@ def run_broker(
     announce: Announcement | None,
     parent: int | None,
 ) -> int:
-    """Run a node until a signal, a failure or the exit of `parent`, and return the exit status."""
+    """Run a node and return the exit status. The node runs until it receives a stop signal, until
+    it fails, or until the process `parent` exits.
+    """
     raise_descriptor_limit()
     # With `stty tostop`, a terminal would suspend a background job when it first writes output.
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
@@ -151,8 +153,9 @@ async def _start_and_stop(
 def _first_signal(parent: int | None) -> asyncio.Future[int]:
     """Install the signal handlers, and return a future for the number of the first stop signal.
 
-    A second signal exits the process immediately, unless it is SIGHUP, which a closing terminal
-    sends twice. The exit of `parent` counts as a SIGHUP.
+    A later SIGTERM or SIGINT exits the process immediately, unless it arrives within 0.2 seconds of
+    the first signal. A later SIGHUP is ignored, because a closing terminal sends SIGHUP twice. The
+    exit of the process `parent` counts as a SIGHUP.
     """
     loop = asyncio.get_running_loop()
     first: asyncio.Future[int] = loop.create_future()
@@ -214,7 +217,9 @@ def _announce(broker: Broker, settings: BrokerSettings, announce: Announcement |
 
 
 def _tune_garbage_collector() -> None:
-    """Exclude the long-lived objects from startup from garbage collection, then enable it."""
+    """Exclude the long-lived objects that were created during startup from garbage collection, and
+    then enable the garbage collector.
+    """
     gc.freeze()
     gc.set_threshold(_YOUNG_OBJECTS, 5, 200)  # The 5 keeps middle-generation collections short.
     gc.enable()

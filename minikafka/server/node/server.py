@@ -47,7 +47,9 @@ _PARTITIONS_NAMED = 10
 
 DRAIN_TIMEOUT_S = 5.0
 SHUTDOWN_TIMEOUT_S = 5.0
-"""The time limit for a controlled shutdown. Container runtimes send SIGKILL after ten seconds."""
+"""The time limit for a controlled shutdown. It is short because container runtimes send SIGKILL ten
+seconds after they ask a process to stop.
+"""
 
 
 class StartError(Exception):
@@ -55,7 +57,9 @@ class StartError(Exception):
 
 
 class BrokerServer:
-    """Owns the client listeners and the services behind them, but not the logs or the quorum."""
+    """Implements the broker role of a node. It owns the client listeners and the services that
+    handle client requests, but does not own the logs or the metadata quorum.
+    """
 
     def __init__(
         self,
@@ -209,7 +213,9 @@ class BrokerServer:
 
 
 def _start_replication(services: BrokerServices, lifecycle: BrokerLifecycleManager) -> None:
-    """Start the ISR manager, the log directory mover and the fetchers in the services' scope."""
+    """Start the background tasks for replication: the ISR manager, the task that moves replicas
+    between log directories, and the replica fetchers. The tasks run in `services.scope`.
+    """
     replicas = services.replicas
     replicas.isr_manager.start(
         services.controller, lambda: lifecycle.broker_epoch, services.scope, services.random

@@ -11,17 +11,19 @@ from minikafka.server.metrics.status import NodeStatus, Phase
 
 @contextmanager
 def notifying_systemd(status: NodeStatus) -> Iterator[None]:
-    """Report each phase change to systemd within the context. Requires `NOTIFY_SOCKET`."""
+    """Report each change of the node's startup or shutdown phase to systemd while the `with` block
+    runs. The environment variable `NOTIFY_SOCKET` must be set.
+    """
     with closing(SystemdNotifier(os.environ)) as notifier:
         status.watchers.append(partial(_notify, notifier))
         yield
 
 
 def _notify(notifier: SystemdNotifier, phase: Phase) -> None:
-    """Report one phase to systemd.
+    """Report the node's current startup or shutdown phase to systemd.
 
-    Only startup phases that do disk work extend systemd's timeout. Any other phase that takes long
-    is stuck.
+    Only startup phases that do disk work extend systemd's timeout. If any other phase takes a long
+    time, the node is stuck.
     """
     if phase is Phase.RUNNING:
         notifier.ready(phase.text)

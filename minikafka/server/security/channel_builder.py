@@ -72,7 +72,9 @@ class ChannelBuilder:
         return channel
 
     def _report_tls_failure(self, address: tuple[str, int], error: BaseException) -> None:
-        """Log a new TLS failure, because callers would otherwise retry silently."""
+        """Log a TLS handshake failure that has not been reported yet. Without this message, callers
+        would retry the connection silently.
+        """
         while not isinstance(error, ssl.SSLError):
             if error.__cause__ is None:
                 return

@@ -68,13 +68,14 @@ class NodeSecurity:
         return self._listeners[key]
 
     def follows(self, security: ListenerSecurity) -> bool:
-        """Return whether `security` still receives updates, which stops when its listener is
-        removed.
+        """Return whether the listener configuration `security` is still updated when the settings
+        change. The updates stop when the listener is removed.
         """
         return any(each is security for each in self._listeners.values())
 
     async def start(self, image: MetadataImage) -> None:
-        """Attach the metadata image and wait for any OAuth keys, before accepting connections.
+        """Connect the security configuration to the metadata image, and wait for the public keys of
+        any OAuth providers. Call this method before the node accepts connections.
 
         Raises `SecurityConfigError` if the keys cannot be loaded.
         """
@@ -86,7 +87,8 @@ class NodeSecurity:
     def validate(self, settings: BrokerSettings, altered_keys: Collection[str] = ()) -> None:
         """Raise `SecurityConfigError` if `reconfigure` would be unable to apply `settings`.
 
-        `altered_keys` are the keys that the change sets, even if their values stay the same.
+        `altered_keys` holds the names of the settings that the change sets, even if their values
+        stay the same.
         """
         present = {each.name: each.security_protocol for each in self._settings.listeners}
         for name, _, _, protocol in settings.listeners:
@@ -157,6 +159,8 @@ def _new_ssl_factory(settings: BrokerSettings, name: str, protocol: str) -> SslF
 
 
 def _in_use(settings: BrokerSettings) -> set[tuple[str, str]]:
-    """Return the (name, protocol) of this node's listeners and of the controller listeners."""
+    """Return a (name, security protocol) pair for each of this node's listeners and for each
+    controller listener.
+    """
     names = {*(each.name for each in settings.listeners), *settings.controller_listener_names}
     return {found for found in security_protocols(settings).items() if found[0] in names}

@@ -38,7 +38,7 @@ _OPERATIONS: Final[Mapping[str, str]] = {
     "USER": "CREATE_TOKENS DESCRIBE_TOKENS",
 }
 """The ACL operations that apply to each resource type, in addition to ALL. A broker also stores
-other combinations, but they have no effect.
+ACLs that combine a resource type with any other operation, but those ACLs have no effect.
 """
 _KEYS: Final = (
     "resourceType",

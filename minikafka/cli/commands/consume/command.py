@@ -48,11 +48,13 @@ from minikafka_client import (
 )
 
 _POLL_MS: Final = 200
-"""How often to check for the end of a partition while no records arrive. The last offsets may
-belong to records that the consumer does not return, such as transaction markers.
+"""The interval at which the command checks for the end of a partition while no records arrive. The
+check is needed because the last offsets of a partition may belong to records that the consumer does
+not return, such as transaction markers.
 """
 _RETRY_S: Final = 1.0
-"""How long to retry an unavailable partition. The other partitions are not read during this time.
+"""How long the command retries an unavailable partition. The command does not read the other
+partitions during this time.
 """
 
 
@@ -97,8 +99,8 @@ class _Consumption:
         _check(options, self._range, self._arguments.get("group"))
 
     async def run(self) -> int:
-        """Consume until the record count or the end offsets are reached, and return the exit
-        status.
+        """Consume records until the requested number has been written or the stop offsets are
+        reached. Return the command's exit status.
         """
         if self._left == 0:
             return OK
@@ -207,7 +209,9 @@ class _Consumption:
         self._assigned_once = True
 
     async def _start_reading(self, topic_partitions: list[TopicPartition], survey: Survey) -> None:
-        """Assign and start reading each of the partitions whose leader reports its offsets."""
+        """Assign the given partitions to the consumer and start reading them. A partition is
+        skipped if its leader does not report the partition's offsets.
+        """
         consumer, wanted = self._consumer, self._range
         logs = await log_ranges(survey, topic_partitions, read_committed=self._reads_committed)
         if wanted.offset is not None and wanted.offset < 0 and logs:
@@ -228,8 +232,8 @@ class _Consumption:
         self._missing.difference_update(found)
 
     def _new_tail_reader(self) -> Consumer:
-        """Create a second consumer with the same isolation level and a very short fetch wait
-        time.
+        """Create a second consumer, which is used to find the last N records of each partition. It
+        has the same isolation level as the main consumer and a very short fetch wait time.
         """
         return Consumer(
             self._bootstrap,
@@ -270,7 +274,9 @@ class _Consumption:
                 table.pop(topic_partition, None)
 
     async def _commit(self) -> None:
-        """Commit the offsets of the flushed records. If the commit fails, print a warning."""
+        """Commit the offsets of the records that have been flushed to stdout. If the commit fails,
+        print a warning.
+        """
         new = {
             topic_partition: offset
             for topic_partition, offset in self._done.items()

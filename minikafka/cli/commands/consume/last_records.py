@@ -21,10 +21,11 @@ _POLL_MS: Final = 20
 async def last_records_start(
     survey: Survey, tail_reader: Consumer, logs: Mapping[TopicPartition, range], count: int
 ) -> dict[TopicPartition, int]:
-    """Return the offset of the `count`th record from the end of each log.
+    """Return, for each partition, the offset at which its last `count` records begin.
 
-    If a log has fewer records, return its start offset. `tail_reader` must be a consumer that is
-    used for nothing else. A partition that cannot be read is omitted and recorded in `survey.gaps`.
+    If a partition has fewer records, return its log start offset. `tail_reader` must be a consumer
+    that is used for nothing else. A partition that cannot be read is omitted and recorded in
+    `survey.gaps`.
     """
     starts = {}
     missing = dict.fromkeys(logs, count)

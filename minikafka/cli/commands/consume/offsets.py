@@ -86,9 +86,11 @@ async def log_ranges(
 async def starts(
     survey: Survey, consumer: Consumer, logs: Logs, wanted: Range, reset: str
 ) -> dict[TopicPartition, int]:
-    """Return the first offset to read in each partition. This function does not handle `-o -N`.
+    """Return the first offset to read in each partition. This function does not handle `-o -N`,
+    which selects the last N records.
 
-    `reset` is "earliest" or "latest" and applies to partitions without a committed offset.
+    `reset` is "earliest" or "latest". With `-o stored`, it selects where to start in partitions
+    that have no committed offset.
     """
     first = {topic_partition: log.start for topic_partition, log in logs.items()}
     end = {topic_partition: log.stop for topic_partition, log in logs.items()}

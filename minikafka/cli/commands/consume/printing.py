@@ -12,7 +12,9 @@ from minikafka_client import ConsumerRecord
 
 
 def plain_delimiter(options: Namespace) -> bytes | None:
-    """Return the record delimiter if the options print only raw values, otherwise None."""
+    """Return the delimiter to print after each record if the command-line options ask for nothing
+    but the raw values. Otherwise return None.
+    """
     if options.json or options.format is not None or options.key_delimiter is not None:
         return None
     return None if options.null else unescape(options.delimiter)

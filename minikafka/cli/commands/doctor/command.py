@@ -91,7 +91,9 @@ def _print(report: Report) -> None:
 
 
 def _paragraph(lead: str, text: str) -> None:
-    """Print `lead` and `text` as one line. On a terminal, wrap the line at word boundaries."""
+    """Print the prefix `lead`, followed by `text`. On a terminal, wrap the output at word
+    boundaries. Otherwise print it as one line.
+    """
     line = lead + printable(text)
     if sys.stdout.isatty():
         line = textwrap.fill(

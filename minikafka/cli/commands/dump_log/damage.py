@@ -1,5 +1,5 @@
-"""Collects the problems found during a dump. As in Kafka's tool, they are printed at the end,
-grouped by file.
+"""Collects the problems that `minikafka dump-log` finds. As in kafka-dump-log, the problems are
+printed at the end of the output, grouped by file.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ class Findings:
         self._gaps.setdefault(title, []).append(f"{last_offset} is followed by {offset}")
 
     def index_mismatch(self, path: str, index_offset: int, log_offset: int) -> None:
-        """Record that an index entry points to a batch whose last offset differs from the
-        entry's.
+        """Record that an offset index entry points to a batch whose last offset differs from the
+        offset in the entry.
         """
         line = f"Index offset: {index_offset}, log offset: {log_offset}"
         self._add(f"Mismatches in :{path}", line)
@@ -46,7 +46,9 @@ class Findings:
         self._add(title, f"Indexed offset: {index_offset}, found log offset: {log_offset}")
 
     def damage(self, path: str, where: str, reason: str) -> None:
-        """Record any other kind of corruption in a file."""
+        """Record corruption in a file that none of the more specific methods of this class
+        covers.
+        """
         self._add(f"{path}: damaged", f"{where}: {reason}")
 
     def lines(self) -> list[str]:

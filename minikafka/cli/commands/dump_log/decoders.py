@@ -36,8 +36,8 @@ def decoder_named(name: str) -> Decoder:
 
 
 def _coordinator(schemas: Schemas) -> Decoder:
-    """Return a decoder for a coordinator topic. In these topics, each key starts with a record type
-    and each value starts with a version.
+    """Return a decoder for the records of an internal topic in which a coordinator stores its
+    state. In these topics, each key starts with a record type and each value starts with a version.
     """
 
     def decode_entry(record: Record) -> tuple[Shown, Shown]:
@@ -67,8 +67,8 @@ def _value_json(value: Message, version: int) -> dict[str, Any]:
 
 
 def _embedded(cls: type[Message], data: bytes) -> Any:
-    """Decode a subscription or assignment of a classic group member, prefixed by an int16
-    version.
+    """Decode the subscription or the assignment of a classic group member. The encoded data starts
+    with an int16 version number.
     """
     if not data:
         return None

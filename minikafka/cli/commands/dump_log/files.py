@@ -40,7 +40,7 @@ class LogFile:
         return bytes(self.content[position : position + size])
 
     def beside(self, suffix: str) -> LogFile:
-        """Open the file of the same segment that has the given suffix. Raises OSError if it is
-        missing.
+        """Open the file that belongs to the same log segment as this file and has the given suffix.
+        Raises OSError if that file is missing.
         """
         return LogFile(str(Path(self.path).with_suffix(suffix)))

@@ -87,10 +87,10 @@ class SegmentDump:
                 yield from self._damage(file, part)
 
     def _damage(self, file: LogFile, damage: Damage) -> Iterator[Entry]:
-        """Yield the entries for a damaged region of the file.
+        """Yield the output lines for a damaged region of a log file.
 
-        As in Kafka, batches that only fail the CRC check are printed. For any other bytes, only
-        their number is reported.
+        As in Kafka, a batch whose only fault is a wrong CRC is still printed. For any other damaged
+        data, only the number of bytes is reported.
         """
         start, end = damage.position, damage.position + damage.size
         try:

@@ -81,8 +81,10 @@ async def _reassign(survey: Survey, options: Namespace) -> None:
 async def _plan(
     survey: Survey, options: Namespace
 ) -> tuple[Collection[TopicPartition], list[Move], list[Move]]:
-    """Return the selected partitions, the reassignments to start, and the running reassignments
-    that already match the plan.
+    """Plan a partition reassignment from the command-line options.
+
+    Return the selected partitions, the reassignments to start, and the running reassignments that
+    already match the plan.
     """
     topic_partitions: Collection[TopicPartition]
     if options.from_file is not None:

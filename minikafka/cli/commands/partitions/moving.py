@@ -100,7 +100,7 @@ async def unthrottle(
 
 
 async def watch(survey: Survey, moves: Collection[Move]) -> list[Move]:
-    """Wait for the reassignments to finish, showing progress if stderr is a terminal.
+    """Wait for partition reassignments to finish, and show their progress if stderr is a terminal.
 
     Return the reassignments that cannot finish because a broker is down.
     """

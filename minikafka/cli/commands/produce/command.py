@@ -27,7 +27,9 @@ from minikafka_client import BufferFull, ClientError, Producer
 Parse = Callable[[bytes], Line]
 
 _FLUSH_TIMEOUT_MS: Final = 5_000
-"""How long to wait for buffered records to be sent after the process receives a signal."""
+"""How long the command waits for buffered records to be sent after the process receives a signal to
+stop.
+"""
 _BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
@@ -167,7 +169,9 @@ class _Production:
             post()
 
     async def _send_values(self, producer: Producer, values: list[bytes]) -> None:
-        """Send lines that contain only a value. This is a faster special case of `_send`."""
+        """Send each input line as a record value. This method is a faster alternative to `_send`
+        for input lines that contain only a value.
+        """
         post, topic = producer.post, self._options.topic
         for value in values:
             try:

@@ -11,10 +11,11 @@ ENTITY_TYPES: Final = ("user", "client-id", "ip")
 
 
 def parser() -> ArgumentParser:
-    """Build the argument parser.
+    """Build the argument parser for `minikafka quotas`.
 
-    Each entity is stored under the name of its entity type. The value is None if the option was not
-    given, and True for the default entity.
+    The parser stores the name of each quota entity (a user, a client id or an IP address) under its
+    entity type. The stored value is None if the option was not given, and True if the default quota
+    of that type was selected.
     """
     found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")

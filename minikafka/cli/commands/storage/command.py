@@ -139,7 +139,9 @@ class _InitialMetadata(NamedTuple):
         return [*features, *self.credentials]
 
     def __str__(self) -> str:
-        """Describe the features and users, without revealing the SCRAM keys."""
+        """Describe the initial feature levels and SCRAM users, without revealing the users' SCRAM
+        keys.
+        """
         shown = [f"{name}={level}" for name, level in self.levels.items()]
         shown += [f"{SCRAM_BY_NUMBER[c.mechanism].name} of {c.name}" for c in self.credentials]
         return ", ".join(shown)

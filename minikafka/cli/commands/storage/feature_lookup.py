@@ -16,7 +16,9 @@ from minikafka.server.metadata.features import (
 from minikafka.server.metadata.record_versions import FEATURE_4_0_IV1
 
 _NEEDED: Final = {(ELIGIBLE_LEADER_REPLICAS, 1): {METADATA_VERSION: FEATURE_4_0_IV1}}
-"""For each (feature, level) pair that has dependencies, the required levels of other features."""
+"""Maps each (feature, level) pair that depends on other features to the levels that those features
+must have.
+"""
 
 
 def version_mapping(release: str | None) -> Iterator[str]:

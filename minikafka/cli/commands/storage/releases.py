@@ -30,8 +30,9 @@ _DEFAULT_FEATURES: Final = (
     (SHARE_VERSION, 1, 28),
     (STREAMS_VERSION, 1, 29),
 )
-"""Tuples of a feature, its level, and the first metadata.version at which new clusters enable that
-level. The order matches Kafka's output.
+"""The default feature levels of new clusters. Each tuple holds a feature, a level, and the first
+metadata.version at which new clusters enable that level. The tuples are in the order in which Kafka
+prints the features.
 """
 
 

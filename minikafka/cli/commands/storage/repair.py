@@ -69,7 +69,8 @@ def repair(paths: Sequence[str], options: Namespace) -> int:
 
 
 def _by_log_directory(paths: Sequence[str]) -> dict[str, set[str]]:
-    """Group the paths by log directory and return the selected partition directory names in each.
+    """Group the given paths by log directory. Return, for each log directory, the names of the
+    partition directories to repair.
 
     An empty name selects all partitions of the log directory.
     """

@@ -28,7 +28,9 @@ Offsets = Mapping[TopicPartition, int]
 
 
 async def delete_records(survey: Survey, options: Namespace) -> None:
-    """Delete records from each partition whose leader responds, and print the new start offsets."""
+    """Delete the requested records from each partition whose leader responds, and print the new log
+    start offsets.
+    """
     before = await _offsets(survey, options)
 
     async def delete(topic_partition: TopicPartition, timeout_ms: float) -> int:
@@ -47,8 +49,8 @@ async def delete_records(survey: Survey, options: Namespace) -> None:
 
 
 async def _offsets(survey: Survey, options: Namespace) -> Offsets:
-    """Return the offset before which to delete in each partition, after any required
-    confirmation.
+    """Return, for each partition, the offset before which records are to be deleted. Ask the user
+    for confirmation first if that is required.
     """
     if options.from_file is not None:
         if (options.topic, options.partition, options.before) != (None, None, None):

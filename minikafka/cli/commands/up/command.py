@@ -111,7 +111,9 @@ def _complete(options: Namespace) -> None:
 
 
 def plan(count: int, port: int) -> list[PlannedBroker]:
-    """Assign node ids from 1 and consecutive ports from `port`. If `port` is 0, use free ports."""
+    """Plan the brokers of a cluster, with node ids that start at 1 and consecutive ports that start
+    at `port`. If `port` is 0, use any free ports.
+    """
     if port == 0:
         free = _free_ports(2 * count)
         return [PlannedBroker(n + 1, free[n], free[count + n]) for n in range(count)]
@@ -123,10 +125,10 @@ def plan(count: int, port: int) -> list[PlannedBroker]:
 
 
 def with_metrics(brokers: list[PlannedBroker], options: Namespace) -> list[PlannedBroker]:
-    """Return the brokers with metrics ports assigned, if metrics are enabled.
+    """Return the planned brokers, each with a metrics port if metrics are enabled.
 
-    The ports are consecutive from `--metrics-port` or the equivalent setting. If that is 0, free
-    ports are used.
+    The ports are consecutive and start at the value of `--metrics-port` or of the equivalent
+    setting. If that value is 0, any free ports are used.
     """
     given, count = _overrides(options).get(_METRICS_PORT, ""), len(brokers)
     if not given.isdecimal():
@@ -139,8 +141,10 @@ def with_metrics(brokers: list[PlannedBroker], options: Namespace) -> list[Plann
 
 
 def default_port(count: int) -> int:
-    """Return the first broker's port: 9092, or the next default whose port range is entirely
-    free.
+    """Return the port for the first broker when `--port` is not given.
+
+    This is the first of 9092, 9192, 9292, … for which all of the cluster's broker and controller
+    ports are free.
     """
     for port in _DEFAULT_PORTS:
         wanted = [number for each in plan(count, port) for number in each[1:3]]

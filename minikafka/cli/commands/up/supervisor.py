@@ -64,9 +64,8 @@ class Supervised:
         return self.process.stdout.fileno()
 
     def reap(self) -> int | None:
-        """If the process has exited, release it and return its exit status.
-
-        Otherwise return None.
+        """If the broker process has exited, clean up after it and return its exit status. Otherwise
+        return None.
         """
         if self.process is None or (code := self.process.poll()) is None:
             return None

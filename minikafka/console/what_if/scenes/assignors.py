@@ -57,10 +57,10 @@ def _options(assignor: str) -> Mapping[str, Any]:
 
 
 async def _leave(stage: Stage, assignor: str) -> tuple[int, int]:
-    """Start a group with the given assignor and make one member leave.
+    """Start a consumer group with the given assignor and make one member leave.
 
-    Return how many partitions of the remaining members were revoked, and how many of those changed
-    owner.
+    Return two numbers: how many partitions were revoked from the remaining members, and how many of
+    those partitions moved to another member.
     """
     seen = _Ownership()
     members = {

@@ -51,8 +51,8 @@ class ClusterSeries:
             self._unclean_elections += self._quorum.is_leader
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Write the cluster metrics. Partitions are omitted until the node's metadata has caught
-        up.
+        """Write the cluster metrics. The metrics about partitions are omitted until the node has
+        caught up with the metadata log.
         """
         image, node_id = self._quorum.image, self._settings.node_id
         unfenced = [each.broker_id for each in image.brokers.values() if not each.fenced]

@@ -34,7 +34,9 @@ class GroupSeries:
         return (each.shard.state for each in self._coordinators.contexts() if each.is_active)
 
     def _offsets(self) -> Iterator[tuple[str, str, Committed]]:
-        """Yield (group, topic, offsets by partition), reading each entry on demand."""
+        """Yield a (group, topic, offsets by partition) tuple for each topic in which a group has
+        committed offsets. Each entry is read only when the iteration reaches it.
+        """
         for state in self._states():
             for group_id in list(state.offsets):
                 topics = state.offsets.get(group_id, {})

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 def write_process(
     out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
 ) -> None:
-    """Write the process metrics. This is safe on any thread. `started_s` is a Unix timestamp."""
+    """Write the process metrics. This function can be called from any thread. `started_s` is the
+    start time of the process as a Unix timestamp.
+    """
     out.gauge("minikafka_node_info", "Node id and minikafka version.").add(
         1, f'node_id="{settings.node_id}",version="{__version__}"'
     )
@@ -58,7 +60,8 @@ def write_process(
 def write_descriptors(out: Exposition) -> Iterator[None]:
     """Write the number of open file descriptors.
 
-    The metric is omitted if they cannot be listed, which itself requires a free descriptor.
+    The metric is omitted if the descriptors cannot be listed. This can happen because listing them
+    requires a free descriptor.
     """
     count = 0
     try:
@@ -71,7 +74,9 @@ def write_descriptors(out: Exposition) -> Iterator[None]:
 
 
 def write_connections(out: Exposition, servers: Sequence[Listeners]) -> Iterator[None]:
-    """Write the connection count of each listener. The event loop is reported as processor 0."""
+    """Write the number of connections to each listener. Kafka reports this metric per network
+    processor, so the single event loop is reported as processor 0.
+    """
     family = out.gauge(
         "kafka_server_socket_server_metrics_connection_count",
         "Number of open connections to the listener.",
@@ -92,7 +97,9 @@ class LoopLoad:
         self._cpu_s = RecentIncrease(thread_cpu_s(), real_time_s())
 
     def write(self, out: Exposition) -> None:
-        """Write the idle fraction under Kafka's names for the network and the handler threads."""
+        """Write the fraction of time that the event loop is idle. The same value is written under
+        the names of Kafka's idle metrics for network threads and for request handler threads.
+        """
         idle = max(0.0, 1 - self._cpu_s.rate(thread_cpu_s(), real_time_s()))
         for name in (
             "kafka_network_socketserver_networkprocessoravgidle_percent",

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 
 def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
-    """Write log metrics for every local replica, and ISR metrics for the partitions led here."""
+    """Write log metrics for every replica on this broker, and ISR metrics for the partitions that
+    this broker leads.
+    """
     size = out.gauge("kafka_log_log_size", "Size of this replica's log in bytes.")
     start = out.gauge("kafka_log_log_logstartoffset", "Log start offset of this replica.")
     end = out.gauge("kafka_log_log_logendoffset", "Log end offset of this replica.")

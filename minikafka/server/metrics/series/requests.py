@@ -43,7 +43,9 @@ class _Sample(NamedTuple):
 
 
 class RequestTimes:
-    """Samples request latencies and keeps the recent samples under Kafka's request type names."""
+    """Measures the latency of a sample of the requests. Recent samples are grouped by request type,
+    using Kafka's names for the types.
+    """
 
     def __init__(self, dispatcher: BrokerDispatcher) -> None:
         self._dispatcher = dispatcher
@@ -75,7 +77,9 @@ class RequestTimes:
         timed.handled_s = real_time_s()
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Write the latency quantiles of the last five minutes in ms, or 0 without samples."""
+        """Write the quantiles of the request latencies of the last five minutes, in milliseconds. A
+        quantile is written as 0 if there are no samples.
+        """
         oldest_s = real_time_s() - _SAMPLE_AGE_MAX_S
         for position, (part, help_text) in enumerate(_PARTS):
             family = out.gauge(f"kafka_network_requestmetrics_{part}timems", help_text)

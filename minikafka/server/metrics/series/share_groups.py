@@ -56,7 +56,9 @@ def write_backlog(
 
 
 def _states(services: BrokerServices) -> Iterator[tuple[SharePartitionKey, str, ShareState]]:
-    """Yield (key, topic name, state) for each share partition, reading each when it is reached."""
+    """Yield a (key, topic name, state) tuple for each share partition. Each state is read only when
+    the iteration reaches it.
+    """
     for context in services.share_coordinators.contexts():
         states = context.shard.states if context.is_active else {}
         for key in list(states):

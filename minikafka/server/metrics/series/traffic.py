@@ -54,7 +54,9 @@ class BrokerTraffic:
         partition.traffic = self._topics.setdefault(key, TopicTraffic())
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Move the counts of newly deleted topics into the totals."""
+        """Handle a metadata change by adding the traffic counts of any newly deleted topics to the
+        broker-wide totals.
+        """
         for name, topic in delta.deleted_topics.items():
             if (traffic := self._topics.pop((name, topic.topic_id), None)) is not None:
                 for field in self._of_deleted:

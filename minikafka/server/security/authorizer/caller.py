@@ -30,7 +30,7 @@ class Caller:
         self.host = host
         self._authorizer = authorizer
         self.acl_generation = None if authorizer is None else authorizer.image.acls.generation
-        """A token that changes whenever any ACL changes, or None if there is no authorizer."""
+        """A value that changes whenever any ACL changes, or None if there is no authorizer."""
 
     def may(self, permission: Permission, name: str = CLUSTER_NAME) -> bool:
         """Return whether the caller has a permission, without logging a denial.
@@ -44,12 +44,16 @@ class Caller:
         return allowed & permission.bit != 0
 
     def may_on_any(self, permission: Permission) -> bool:
-        """Return whether the caller has the permission on at least one possible resource name."""
+        """Return whether the caller has the given permission on at least one resource of the
+        permission's type. The resource does not have to exist.
+        """
         authorizer = self._authorizer
         return authorizer is None or authorizer.allows_any(self.principal, self.host, permission)
 
     def denial(self, permission: Permission, name: str = CLUSTER_NAME) -> KafkaError | None:
-        """Return None if the caller has the permission. Otherwise log and return the error."""
+        """Return None if the caller has the given permission. Otherwise log the denial and return
+        the authorization error.
+        """
         authorizer = self._authorizer
         if authorizer is None or permission.bit & authorizer.operations(
             self.principal, self.host, permission.resource_type, name

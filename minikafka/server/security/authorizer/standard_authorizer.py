@@ -39,7 +39,9 @@ _IMPLIED: Final[dict[int, int]] = {
     AclOperation.ALTER: 1 << AclOperation.DESCRIBE,
     AclOperation.ALTER_CONFIGS: 1 << AclOperation.DESCRIBE_CONFIGS,
 }
-"""The extra operations that an ALLOW for each operation implies. A DENY implies nothing."""
+"""Maps an ACL operation to the other operations that an ALLOW ACL for it also grants. A DENY ACL
+does not extend to other operations.
+"""
 _ANY_NAME: Final = "hardcode"
 """The resource name that Kafka tries first when checking for a permission on any resource."""
 MAX_CACHE_ENTRIES: Final = 50_000
@@ -53,8 +55,8 @@ class Audit(Protocol):
         """Report that all or part of a request was denied for lack of a permission on `name`."""
 
     def denied_before_acls_loaded(self, principal: str) -> None:
-        """Report that a principal other than a super user sent a request before the ACLs were
-        loaded.
+        """Report that a request arrived before the ACLs were loaded, from a principal that is not a
+        super user.
         """
 
 
@@ -113,7 +115,12 @@ class StandardAuthorizer:
         return allowed
 
     def allows_any(self, principal: KafkaPrincipal, host: str, permission: Permission) -> bool:
-        """Return whether some ALLOW grants the permission and no DENY fully covers it (KIP-679)."""
+        """Return whether a principal has a permission on at least one resource of the permission's
+        type (KIP-679).
+
+        This is the case if an ALLOW ACL grants the permission and no DENY ACL covers all the
+        resources that the ALLOW ACL matches.
+        """
         if self.operations(principal, host, permission.resource_type, _ANY_NAME) & permission.bit:
             return True
         principals, hosts = (str(principal), WILDCARD_PRINCIPAL), _hosts(host)
@@ -167,9 +174,9 @@ def _bits(acl: AccessControlEntryRecord) -> int:
 
 
 def _covers(denying: AccessControlEntryRecord, allowing: AccessControlEntryRecord) -> bool:
-    """Return whether `denying` covers every resource that `allowing` matches.
+    """Return whether the ACL `denying` covers every resource that the ACL `allowing` matches.
 
-    `denying` must already be known to match the resource name in `allowing`.
+    The caller must already have checked that `denying` matches the resource name in `allowing`.
     """
     if denying.pattern_type == PatternType.LITERAL:
         return denying.resource_name == WILDCARD or allowing.pattern_type == PatternType.LITERAL

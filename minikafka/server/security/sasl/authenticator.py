@@ -35,9 +35,13 @@ from minikafka.server.security.sasl.mechanism import (
 
 _REAUTHENTICATION_INTERVAL_MS: Final = 1000
 _API_VERSIONS_MAX: Final = 4
-"""The ApiVersions limit before authentication. Clients retry only after an unsupported version."""
+"""The maximum number of ApiVersions requests that a client may send before it authenticates. A
+client needs to repeat the request only if it used an unsupported version.
+"""
 _SMALL_BYTES: Final = 4096
-"""The size limit for a header, or a body without its token. Skipping tagged fields takes time."""
+"""The maximum size of a request header, and of a request body apart from its SASL token. The limit
+exists because skipping a large number of tagged fields takes time.
+"""
 _FLEXIBLE_AUTHENTICATE: Final = 2
 _HANDSHAKE_KEY: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)
 
@@ -50,7 +54,9 @@ class Mechanism(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """The frame to send, if any. If `refusal` gives a reason, the connection is then closed."""
+    """The authenticator's reply to one frame. It holds the frame to send to the client, if any. If
+    `refusal` is set, it is the reason why authentication failed, and the connection is then closed.
+    """
 
     frame: bytes | None
     refusal: str | None = None
@@ -86,14 +92,14 @@ class SaslAuthenticator:
     def has_session(self) -> bool:
         """Whether the client has authenticated and is not re-authenticating.
 
-        Expiry is not checked.
+        This property does not check whether the session has expired.
         """
         return self._state is _State.SESSION
 
     def admits(self, frame: memoryview, now_ms: int) -> bool:
-        """Return whether `frame` is a normal request in a valid session.
+        """Return whether `frame` is a normal request from a client that has a valid session.
 
-        Pass others to `receive`.
+        If it is not, the caller must pass the frame to `receive`.
         """
         return (
             self._state is _State.SESSION

@@ -54,16 +54,16 @@ class JaasFile:
 class MechanismConfig:
     """The configuration of one SASL mechanism on one listener.
 
-    `entries` holds all JAAS entries of the section, which may serve several mechanisms. `options`
-    holds the options of this mechanism's login module.
+    `entries` holds all JAAS entries that apply to the listener, which may include entries for other
+    mechanisms. `options` holds the options of this mechanism's login module.
     """
 
     def __init__(
         self, settings: BrokerSettings, listener: str, mechanism: str, jaas_file: JaasFile
     ) -> None:
-        """Load the JAAS entries.
+        """Load the JAAS entries for the mechanism.
 
-        Raises `SecurityConfigError` if they are missing or unsupported.
+        Raises `SecurityConfigError` if the entries are missing or name an unsupported login module.
         """
         self.listener = listener
         self.mechanism = mechanism
@@ -80,14 +80,18 @@ class MechanismConfig:
         self.options = {k: v for entry in reversed(own) for k, v in entry.options.items()}
 
     def value(self, key: str) -> Any:
-        """Return a setting, preferring the mechanism prefix and then the listener prefix."""
+        """Return the value of a setting. A value set for this mechanism takes precedence over a
+        value set for the listener, which takes precedence over the general value.
+        """
         text = self._settings.originals.get(self.prefix + key)
         if text is None:
             return self._settings.of_listener(self.listener, key)
         return self._settings.declarations[key].parse(text)
 
     def own_text(self, key: str) -> str | None:
-        """Return the text of a setting that is valid only with the mechanism prefix, or None."""
+        """Return the text of a setting whose name must be prefixed with the listener and the
+        mechanism. Return None if the setting is not set.
+        """
         return self._settings.originals.get(self.prefix + key, "").strip() or None
 
     def error(self, reason: str) -> SecurityConfigError:

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 logger = logging.getLogger("minikafka.security")
 
 _MIN_INTERVAL_S: Final = 1.0
-"""The minimum time between two fetches, no matter how many tokens name unknown keys."""
+"""The minimum time between two downloads of an OAuth provider's public keys. It applies no matter
+how many tokens refer to unknown keys.
+"""
 _AFTER_FAILURE_S: Final = 60.0
 
 
@@ -67,13 +69,15 @@ class ProviderKeys:
         return self._keys
 
     def key_is_missing(self) -> None:
-        """Request an early refresh, because a token named an unknown key."""
+        """Request an early refresh of the provider's public keys, because a token referred to an
+        unknown key.
+        """
         self._is_wanted.set()
 
     async def loaded(self) -> None:
-        """Wait for the first attempt to fetch the keys.
+        """Wait until the first attempt to fetch the provider's public keys has finished.
 
-        Raises `SecurityConfigError` if it failed.
+        Raises `SecurityConfigError` if that attempt failed.
         """
         await self._was_tried.wait()
         if self._failure is not None:

@@ -51,7 +51,9 @@ def offer(
     credentials: ScramCredentials,
     jwt_validator: Callable[[MechanismConfig], Validator],
 ) -> Mechanism:
-    """Build a mechanism from its configuration. Raises `SecurityConfigError` if that is invalid."""
+    """Build a SASL mechanism that a listener offers to clients. Raises `SecurityConfigError` if the
+    mechanism's configuration is invalid.
+    """
     handler = config.own_text("sasl.server.callback.handler.class")
     if handler is not None and f".{config.mechanism.lower()}." not in handler:
         raise config.error(f"{handler} is the callback handler of another mechanism")

@@ -63,7 +63,9 @@ class NodeSasl:
         return listener
 
     def login(self, settings: BrokerSettings, name: str) -> NodeLogin:
-        """Create the login with which this node authenticates to listener `name` on other nodes."""
+        """Create the `NodeLogin` with which this node authenticates when it connects to the
+        listener `name` on other nodes.
+        """
         login = self._logins[name] = NodeLogin(*self._own_login(settings, name), self._scope)
         is_quorum = settings.is_controller and name in settings.controller_listener_names
         if is_quorum and login.mechanism in SCRAM_BY_NAME:
@@ -76,7 +78,7 @@ class NodeSasl:
         return login
 
     async def keys_loaded(self) -> None:
-        """Wait for the keys of all OAuth providers.
+        """Wait until the public keys of all OAuth providers have been fetched.
 
         Raises `SecurityConfigError` if a fetch fails.
         """

@@ -44,7 +44,8 @@ class NodeLogin:
     async def log_in(self, channel: SaslChannel, timeout_s: float, busy_s: float = 0) -> None:
         """Authenticate `channel`. Raises `ChannelError` on failure.
 
-        Each step may take `timeout_s`, plus `busy_s` for requests that are already in flight.
+        Each step of the authentication may take up to `timeout_s`. `busy_s` is additional time that
+        allows for requests that are already in flight on the channel.
         """
         try:
             exchange = await self.new_exchange()
@@ -67,7 +68,9 @@ class NodeLogin:
             channel.close(f"re-authentication failed: {str(error) or 'timed out'}")
 
     def _warn(self, address: tuple[str, int], error: AuthenticationFailed) -> None:
-        """Log a rate-limited warning, because callers would otherwise retry silently."""
+        """Log a rate-limited warning about a failed authentication. Without this warning, callers
+        would retry silently.
+        """
         now = asyncio.get_running_loop().time()
         if now >= self._warn_at.get(address, now):
             self._warn_at[address] = now + _WARNING_INTERVAL_S

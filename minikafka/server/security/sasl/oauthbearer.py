@@ -26,12 +26,16 @@ _INITIAL_RESPONSE: Final = re.compile(
 )
 _BEARER: Final = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-_~+/.A-Za-z0-9]+=*)\x01")
 _NAME_MAX_BYTES: Final = 32767
-"""The maximum length of a protocol string, in which a principal is forwarded to the controller."""
+"""The maximum length of a principal's name. This is the maximum length of a string in the Kafka
+protocol, because brokers forward the principal to the controller in such a string.
+"""
 _LATEST_S: Final = 2**63 // 1000
 
 
 class InvalidToken(Exception):
-    """Raised when a token is rejected. `scope` is the required scope if the token lacks it."""
+    """Raised when an OAuth token is rejected. If the token was rejected because it lacks a required
+    scope, `scope` names that scope.
+    """
 
     def __init__(self, reason: str, scope: str | None = None) -> None:
         super().__init__(reason)
@@ -76,9 +80,10 @@ class OAuthBearerServer:
 def authenticate_claims(
     claims: Mapping[str, Any], name_claim: str, wall_ms: int, skew_ms: int
 ) -> Authenticated:
-    """Validate a token's claims, and return its principal and expiry time.
+    """Validate a token's claims, and return the token's principal and expiry time.
 
-    Raises `InvalidToken` if the name is missing or the token is not valid at `wall_ms`.
+    Raises `InvalidToken` if the claims contain no valid principal name, or if the token is not
+    valid at the time `wall_ms`.
     """
     name = claims.get(name_claim)
     name = name.strip() if isinstance(name, str) else ""

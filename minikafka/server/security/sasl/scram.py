@@ -50,7 +50,9 @@ class Credential(NamedTuple):
 
 
 class ScramCredentials:
-    """Looks up SCRAM users and delegation tokens in `image`, which is empty during startup."""
+    """Looks up SCRAM users and delegation tokens in the metadata image `image`. The image is empty
+    during startup.
+    """
 
     def __init__(self, token_secret: str | None, new_salt: Callable[[], str]) -> None:
         self.image = MetadataImage()
@@ -61,9 +63,9 @@ class ScramCredentials:
         self._token_keys: dict[tuple[str, ScramMechanism], tuple[bytes, int, bytes, bytes]] = {}
 
     def of_user(self, name: str, mechanism: ScramMechanism) -> Credential:
-        """Return a user's credential.
+        """Return a user's SCRAM credential.
 
-        Raises `SaslAuthenticationError` if there is none for the mechanism.
+        Raises `SaslAuthenticationError` if the user has no credential for the given mechanism.
         """
         record = self.image.scram_credentials.get((name, mechanism.number))
         if record is None:
@@ -77,9 +79,9 @@ class ScramCredentials:
         )
 
     def of_token(self, token_id: str, mechanism: ScramMechanism, wall_ms: int) -> Credential:
-        """Return a delegation token's credential.
+        """Return the SCRAM credential of a delegation token.
 
-        Raises `SaslAuthenticationError` if unknown or expired.
+        Raises `SaslAuthenticationError` if the token is unknown or has expired.
         """
         tokens = self.image.delegation_tokens
         token = tokens.get(token_id)
@@ -157,7 +159,9 @@ class ScramServer:
 
 
 def _parse(form: re.Pattern[str], message: bytes) -> re.Match[str]:
-    """Match a SCRAM message against `form`. As in Kafka, non-ASCII names are rejected."""
+    """Match a SCRAM message against the regular expression `form`. As in Kafka, a message that
+    contains non-ASCII characters is rejected.
+    """
     if len(message) > _MESSAGE_MAX_BYTES or not message.isascii():
         raise SaslAuthenticationError("a message that is too long, or not ASCII")
     found = form.fullmatch(message.decode())

@@ -28,7 +28,9 @@ _ALGORITHMS: Final = {
     ("EC", "P-521"): ("ES512",),
     ("OKP", "Ed25519"): ("EdDSA",),
 }
-"""The allowed algorithms by key type and curve. HMAC is excluded, as published keys are public."""
+"""The allowed signature algorithms for each key type and elliptic curve. HMAC algorithms are
+excluded, because anyone could sign a token with an HMAC key that a provider publishes.
+"""
 _PUBLIC_FIELDS: Final = ("kty", "crv", "n", "e", "x", "y")
 _RSA_MIN_BITS: Final = 2048
 

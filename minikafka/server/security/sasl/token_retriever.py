@@ -1,4 +1,6 @@
-"""Obtains this node's OAuth tokens from a file or by client credentials grant (RFC 6749, 4.4)."""
+"""Obtains the OAuth tokens with which this node authenticates to other nodes. A token is read from
+a file or requested with the client credentials grant (RFC 6749, section 4.4).
+"""
 
 from __future__ import annotations
 
@@ -19,15 +21,17 @@ if TYPE_CHECKING:
     from minikafka.server.security.sasl.configuration import MechanismConfig
 
 _REUSED_SHARE: Final = 0.8
-"""The fraction of its lifetime for which a token is reused.
+"""The fraction of a token's lifetime during which the node reuses the token.
 
-Sessions are renewed later than that, so each renewal gets a new token.
+SASL sessions are renewed later than that, so each renewal gets a new token.
 """
 _RETRY_MS: Final = 1000
 
 
 class TokenRetriever:
-    """Fetches and caches a shared token (Kafka's OAuthBearerLoginCallbackHandler)."""
+    """Fetches an OAuth token and caches it, so that several connections can share it (Kafka's
+    OAuthBearerLoginCallbackHandler).
+    """
 
     def __init__(self, config: MechanismConfig, wall_clock: WallClock, scope: Scope) -> None:
         """Read the token endpoint settings. Raises `SecurityConfigError` if they are invalid."""

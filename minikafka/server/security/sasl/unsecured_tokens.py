@@ -34,7 +34,9 @@ class UnsecuredValidator:
         self._skew_ms = int(own.get("AllowableClockSkewMs", "").strip() or 0)
 
     def __call__(self, token: str, wall_ms: int) -> Authenticated:
-        """Check an unsigned token's claims, and return its principal or raise `InvalidToken`."""
+        """Check the claims of an unsigned token, and return the token's principal. Raises
+        `InvalidToken` if the token is rejected.
+        """
         header, claims, signature = read_token(token)
         if header.get("alg") != "none" or signature:
             raise InvalidToken(

@@ -55,7 +55,9 @@ class SslConfig(NamedTuple):
 
 
 def ssl_config(settings: BrokerSettings, listener: str, protocol: str) -> SslConfig:
-    """Return a listener's TLS settings, preferring listener-prefixed keys to the general keys."""
+    """Return a listener's TLS settings. A setting with the listener's prefix takes precedence over
+    the same setting without a prefix.
+    """
 
     def value(key: str) -> Any:
         return settings.of_listener(listener, key)

@@ -45,8 +45,8 @@ class SslContexts:
 
     @cached_property
     def client(self) -> ssl.SSLContext:
-        """The context for outgoing connections, which presents the listener's certificate on
-        request.
+        """The SSL context for outgoing connections. It presents the listener's certificate if the
+        other node requests a client certificate.
         """
         context = self._context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         context.check_hostname = self.config.endpoint_identification_algorithm is not None
@@ -69,7 +69,8 @@ class SslContexts:
         return KafkaPrincipal("User", name)
 
     def require_handshake_with(self, other: "SslContexts") -> None:
-        """Check in memory that a broker with these contexts can connect to a broker with `other`.
+        """Run a TLS handshake in memory to check that a broker that uses these contexts can connect
+        to a broker that uses the contexts `other`.
 
         Host names are not verified. Raises `SecurityConfigError` if the handshake fails.
         """

@@ -24,7 +24,9 @@ class KeyEntry(NamedTuple):
 
 
 def chain_of(own: Certificate, others: Iterable[Certificate]) -> tuple[Certificate, ...]:
-    """Return the chain that starts with `own` and continues with its issuers found in `others`."""
+    """Return the certificate chain that starts with the certificate `own` and continues with its
+    issuers, which are looked up in `others`.
+    """
     by_subject = {each.subject: each for each in others if each != own}
     chain = [own]
     while chain[-1].issuer != chain[-1].subject and chain[-1].issuer in by_subject:

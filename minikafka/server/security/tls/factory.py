@@ -21,10 +21,11 @@ logger = logging.getLogger("minikafka.security")
 
 
 class SslFactory:
-    """Holds the `contexts` that new connections to or from a listener use.
+    """Holds the SSL contexts, in `contexts`, that new connections to or from a listener use.
 
-    If `is_closed` is true, the contexts would accept different clients than the settings specify,
-    so the listener rejects all clients.
+    `is_closed` is true if the listener's settings could not be applied and the current contexts
+    would accept different clients than those settings specify. The listener then rejects all
+    clients.
     """
 
     def __init__(self, settings: BrokerSettings, listener: str, protocol: str) -> None:
@@ -119,8 +120,9 @@ class SslFactory:
 
 
 def _require_compatible(present: SslContexts, renewed: SslContexts) -> None:
-    """Reject changes that need a restart or would change the broker's identity for clients and
-    ACLs.
+    """Reject changes to TLS settings that require a restart. Also reject a new certificate that
+    changes the names by which clients and ACLs identify the broker, unless the settings allow that
+    change.
     """
     before, after, config = present.stores, renewed.stores, renewed.config
     if bool(before.keys) != bool(after.keys):

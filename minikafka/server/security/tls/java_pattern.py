@@ -66,7 +66,9 @@ class _Translator:
         self._position = 0
 
     def alternatives(self, flags: tuple[str, ...] = ()) -> str:
-        """Translate up to the end of the current group. `flags` come from the enclosing groups."""
+        """Translate the pattern from the current position to the end of the current parenthesized
+        group. `flags` holds the regular expression flags that the enclosing groups have set.
+        """
         branches, own_flags = [""], list[str]()
         while not self._is_at(")") and self._position < len(self._pattern):
             if self.take("|"):

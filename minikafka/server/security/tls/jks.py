@@ -28,11 +28,15 @@ _WHITENER: Final = b"Mighty Aphrodite"
 _KEY_PROTECTOR: Final = "1.3.6.1.4.1.42.2.17.1.1"
 
 _Entry = tuple[bytes | None, tuple[Certificate, ...]]
-"""A pair of an encrypted key (None for a trusted certificate) and the entry's certificates."""
+"""One entry of a JKS store, as a pair of its encrypted private key and its certificates. The key is
+None if the entry is a trusted certificate.
+"""
 
 
 def read_keys(content: bytes, password: str | None, key_password: str) -> list[KeyEntry]:
-    """Return all keys that have a certificate. Raises `StoreError` or `DerError` on failure."""
+    """Return all private keys in a JKS store that have a certificate. Raises `StoreError` or
+    `DerError` if the store cannot be read.
+    """
     return [
         KeyEntry(pem.encode(b"PRIVATE KEY", _recover_key(protected, key_password)), chain)
         for protected, chain in _entries(content, password)

@@ -39,7 +39,9 @@ def read_trusted(content: bytes, password: str | None) -> list[Certificate]:
 
 
 def _open(content: bytes, password: str | None) -> tuple[KeyEntry | None, list[Certificate]]:
-    """Return the store's key entry, if any, and all certificates except the key's own."""
+    """Open a PKCS12 store. Return its private key entry, if it has one, and all certificates other
+    than the certificate of that key.
+    """
     try:
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.serialization.pkcs12 import load_key_and_certificates

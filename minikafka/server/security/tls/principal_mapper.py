@@ -42,7 +42,9 @@ class SslPrincipalMapper:
     """Applies a listener's principal mapping rules to certificate subjects."""
 
     def __init__(self, rules: str) -> None:
-        """Parse the rules. Raises `SecurityConfigError`, which quotes the first invalid rule."""
+        """Parse the mapping rules. If a rule is invalid, raise a `SecurityConfigError` that quotes
+        the first invalid rule.
+        """
         self._rules: list[_Rule] = []
         rest = rules.lstrip(", \t\r\n")
         while rest:
@@ -82,10 +84,10 @@ def _rule(java_pattern: str, replacement: str, case: str) -> _Rule:
 
 
 def _reference(digits: str, group_count: int) -> list[str | int]:
-    """Parse a group reference such as `$12`.
+    """Parse a reference to a capturing group, such as `$12`, in the replacement of a mapping rule.
 
-    It means group 12 if that exists, otherwise group 1 followed by "2", and otherwise the literal
-    text.
+    `$12` refers to group 12 if the pattern has that many groups. Otherwise it refers to group 1,
+    followed by the character "2". If the pattern has no group 1 either, `$12` is literal text.
     """
     for length in range(len(digits), 0, -1):
         if int(digits[:length]) <= group_count:

@@ -23,10 +23,11 @@ _NO_FORMAT: Final = "the store is not in JKS, PKCS12 or PEM format"
 
 
 class Stores(NamedTuple):
-    """The keys and trusted certificates of a listener.
+    """The private keys and the trusted certificates of a listener.
 
-    Each is empty if its store is not configured. Without a trust store, the system's CAs are
-    trusted, just as Java trusts its default CAs.
+    The keys are empty if no key store is configured, and the certificates are empty if no trust
+    store is configured. Without a trust store, the system's CAs are trusted, just as Java trusts
+    its default CAs.
     """
 
     keys: tuple[KeyEntry, ...]

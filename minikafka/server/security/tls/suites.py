@@ -45,9 +45,9 @@ _SECURITY_LEVEL: Final = "@SECLEVEL=1"
 
 
 class Suites(NamedTuple):
-    """The TLS versions and cipher suites to offer.
+    """The TLS versions and cipher suites that a listener offers.
 
-    `warnings` holds warnings about any differences from the configured lists.
+    `warnings` describes any differences between what is offered and what the settings list.
     """
 
     versions: tuple[ssl.TLSVersion, ...]
