@@ -37,6 +37,8 @@ async def list_from_coordinators(
         for number, state in described.partitions.items():
             if state.leader < 0:
                 name = partition_name(TopicPartition(topic, number))
-                survey.record_gap(name, f"no leader, so its {item_name} are missing")
+                survey.record_gap(
+                    name, f"no leader, so the {item_name} stored in this partition are missing"
+                )
     lists = await survey.each_broker(sorted(node.node_id for node in cluster.nodes), call)
     return [each for listed in lists.values() for each in listed]

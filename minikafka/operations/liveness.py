@@ -13,8 +13,8 @@ from minikafka.operations.errors import is_unsupported
 from minikafka_client import Admin, ClientError, ClusterDescription
 
 _TIMES_SLOWER: Final = 10
-"""A broker counts as unresponsive only if it takes more than this many times as long to respond as
-the fastest broker. The factor allows for slow machines and networks.
+"""Each broker may take this many times as long to respond as the first request of a liveness check
+took. The factor allows for slow machines and networks.
 """
 
 

@@ -102,7 +102,9 @@ async def plan_reset(
             if p in target.offsets
         ]
         if not wanted:
-            raise OperationError("the source has no offsets for the selected partitions")
+            raise OperationError(
+                "the file or group to copy from has no offsets for the selected partitions"
+            )
     else:
         wanted = (
             await _in_existing_topics(survey, sorted(stored))

@@ -96,7 +96,7 @@ def run_async(work: Coroutine[Any, Any, int]) -> int:
 
 async def _until_signalled(work: Coroutine[Any, Any, int]) -> int:
     task = asyncio.current_task()
-    assert task is not None, "this coroutine must run in a task"
+    assert task is not None, "this coroutine must run in an asyncio task"
     received: list[int] = []
 
     def stop(number: int) -> None:

@@ -141,8 +141,8 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     if groups and not entries:
         others = some_of(sorted(map(str, groups)), 5)
         raise ValueError(
-            f"the file only has offsets of {others}; remove the group column to use it for any "
-            "group"
+            f"the file only has offsets of {others}; remove the group column to use the file for "
+            "any group"
         )
     return entries
 

@@ -17,7 +17,7 @@ async def stop_on_broken_pipe(fd: int) -> AsyncIterator[None]:
         return
     loop = asyncio.get_running_loop()
     task = asyncio.current_task()
-    assert task is not None, "this context manager must be used in a task"
+    assert task is not None, "this context manager must be used in an asyncio task"
     has_gone = False
 
     def gone() -> None:

@@ -23,8 +23,8 @@ _ELECTED: Final = (
     "date as theirs."
 )
 _NO_CONTROLLER: Final = (
-    "Electing a controller requires a majority of the voters. Until then, partition leaders and "
-    "ISRs cannot change, but running leaders keep serving clients."
+    "Electing a controller requires a majority of the voters. Until a controller is elected, "
+    "partition leaders and ISRs cannot change, but running leaders keep serving clients."
 )
 _CLEAN: Final = (
     "The controller chose a replica that has every committed record. It also increased the "

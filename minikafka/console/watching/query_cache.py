@@ -65,7 +65,7 @@ class QueryCache:
         Raises the query's ClientError or RequestError if it failed.
         """
         entry = self._renewed(query)
-        assert entry.task is not None, "_renewed() has started the query"
+        assert entry.task is not None, "_renewed() must have started the query"
         if not entry.task.done():
             is_first = entry.value is None and entry.error is None
             await asyncio.wait([entry.task], timeout=None if is_first else _WAIT_S)
@@ -88,7 +88,7 @@ class QueryCache:
         it has no result yet.
         """
         entry = self._renewed(query)
-        assert entry.task is not None, "_renewed() has started the query"
+        assert entry.task is not None, "_renewed() must have started the query"
         await asyncio.wait([entry.task], timeout=_BRIEF_WAIT_S)
         value: T | None = entry.value
         return value

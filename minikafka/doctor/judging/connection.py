@@ -14,8 +14,8 @@ from minikafka.doctor.observations import ANOTHER_NODE, ConnectionPath, Obstacle
 from minikafka.wording import with_setting_names
 
 _HUGE_REQUESTS: Final = (
-    "If a broker logs a request size of 1195725856 bytes, it received HTTP. A size of about "
-    "369295617 bytes means that it received TLS."
+    "If a broker logs a request size of 1195725856 bytes, it received an HTTP request. A size of "
+    "about 369295617 bytes means that it received a TLS handshake."
 )
 _OBSTACLES: Final = {
     Obstacle.UNKNOWN_NAME: (
@@ -28,22 +28,24 @@ _OBSTACLES: Final = {
         "Check that the broker is running, that `listeners` includes this port and interface, "
         "and that the port is published if the broker runs in a container. A broker keeps its "
         "port closed until a majority of the voters is available. For details, run `minikafka "
-        "doctor server.properties` on its machine.",
+        "doctor server.properties` on the broker's machine.",
     ),
     Obstacle.UNREACHABLE: (
         "a connection cannot be established ({detail})",
-        "Check the address, that the machine is running, and any firewalls in between.",
+        "Check that the address is correct, that the machine is running, and that no firewall "
+        "blocks the connection.",
     ),
     Obstacle.SILENT: (
         "connections are accepted but requests get no response",
         "The broker is frozen, overloaded, out of file descriptors, or still waiting for a "
-        "majority of the voters. Run `minikafka doctor server.properties` on its machine.",
+        "majority of the voters. Run `minikafka doctor server.properties` on the broker's "
+        "machine.",
     ),
     Obstacle.CLOSED: (
         "connections are closed immediately",
         "A proxy or a container's published port may have no broker behind it, or the broker has "
         "reached its limit of connections (max.connections, max.connections.per.ip) or open "
-        "files. Run `minikafka doctor server.properties` on its machine.",
+        "files. Run `minikafka doctor server.properties` on the broker's machine.",
     ),
     Obstacle.WEB_SERVER: (
         "an HTTP server responds instead of a broker",
@@ -171,7 +173,8 @@ def _judge_bootstrap(probe: Probe) -> Iterator[Finding]:
             "no-brokers",
             f"The broker at {probe.address} does not advertise any brokers to clients.",
             "The broker is starting, is fenced, or has no entry for this listener in "
-            "advertised.listeners. Run `minikafka doctor server.properties` on its machine.",
+            "advertised.listeners. Run `minikafka doctor server.properties` on the broker's "
+            "machine.",
             at,
         )
 

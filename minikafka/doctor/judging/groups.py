@@ -226,7 +226,8 @@ def _stalled_group(
             f"The share group {group_id} has members and a backlog of {backlog}, but made no "
             f"progress in {where} of observation.",
             "The members are stuck, do not acknowledge records, or take longer than "
-            f"share.record.lock.duration.ms. Run {describe} to see the members.",
+            f"share.record.lock.duration.ms to process a record. Run {describe} to see the "
+            "members.",
             (group_id,),
             is_note,
         )

@@ -24,9 +24,9 @@ problem. minikafka reserves the other file descriptors for log files, and starts
 soon after this fraction is exceeded.
 """
 ANOTHER_CLUSTER: Final = (
-    "Mount the volume that belongs to this node, or start the node with the volume's cluster id. "
-    "If you do not need the data, move the whole directory away. Never edit or delete only "
-    "meta.properties."
+    "Mount the volume that belongs to this node, or start the node with the cluster id that is "
+    "stored on the volume. If you do not need the data, move the whole directory away. Never "
+    "edit or delete only meta.properties."
 )
 
 
@@ -224,15 +224,15 @@ def _open_files(host: Host) -> Iterator[Finding]:
         limit, count = host.file_limit, sum(each.segment_count for each in host.directories)
         is_crowded = 0 < _CROWDED * limit < count
         use = (
-            "Each connection needs a file descriptor, and so may each of its "
+            "Each connection needs a file descriptor, and the node may need one for each of its "
             f"{counted(count, 'segment')}"
         )
     else:
         limit = process.file_limit
         is_crowded = process.file_count > _CROWDED * limit
         use = (
-            f"The node has {process.file_count:,} open, and {process.socket_count:,} of them are "
-            "connections"
+            f"The node has {process.file_count:,} open file descriptors, and "
+            f"{process.socket_count:,} of them are connections"
         )
         if process.socket_count > _CROWDED_BY_CONNECTIONS * limit:
             is_crowded = True

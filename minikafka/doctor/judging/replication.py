@@ -32,7 +32,7 @@ _FEATURES: Final = {
 }
 _FETCH_TIMEOUT_MS: Final = 2000
 _ON_ITS_MACHINE: Final = (
-    "To find the cause, run `minikafka doctor server.properties` on its machine."
+    "To find the cause, run `minikafka doctor server.properties` on that node's machine."
 )
 
 
@@ -86,7 +86,8 @@ def _nodes(state: ClusterState) -> Iterator[Finding]:
         yield Finding(
             "listener-missing",
             f"This listener advertises no address for {named('broker', hidden)}, which is "
-            "running. Clients of this listener see no leader for the partitions there.",
+            "running. Clients of this listener see no leader for the partitions that such a "
+            "broker leads.",
             "Give every broker a listener with the same name in listeners and "
             "advertised.listeners.",
             _texts(hidden),
@@ -228,8 +229,8 @@ def _in_sync(state: ClusterState) -> Iterator[Finding]:
         name = name or next(iter(brittle))
         yield Finding(
             "min-isr-is-all-replicas",
-            f"In {named('topic', brittle)}, {MIN_ISR} requires all replicas. Writes with acks=all "
-            f"fail with NOT_ENOUGH_REPLICAS {when}.",
+            f"In {named('topic', brittle)}, {MIN_ISR} requires all replicas to be in sync. Writes "
+            f"with acks=all fail with NOT_ENOUGH_REPLICAS {when}.",
             f"Set {MIN_ISR} to one less than the replication factor: "
             f"{set_config(name, MIN_ISR, brittle[name] - 1)}.",
             tuple(brittle),

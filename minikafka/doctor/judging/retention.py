@@ -101,10 +101,11 @@ def _clock(state: ClusterState) -> Iterator[Finding]:
     ahead_ms, node_id = state.clock_ahead_ms, state.health.overview.controller_id
     if abs(ahead_ms) > _MINUTE_MS:
         effect = (
-            "The node deletes records and committed offsets too early by that amount"
+            "The node therefore deletes records and committed offsets too early, by the same "
+            "amount of time"
             if ahead_ms > 0
-            else "If the difference exceeds message.timestamp.after.max.ms, the node rejects "
-            "records with INVALID_TIMESTAMP"
+            else "If the difference between the clocks exceeds message.timestamp.after.max.ms, "
+            "the node rejects records with INVALID_TIMESTAMP"
         )
         yield Finding(
             "clock",

@@ -92,8 +92,8 @@ def _most_active(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
     if len(groups) > _GROUPS_MAX:
         survey.record_gap(
             "groups",
-            f"only {_GROUPS_MAX} of {len(groups)} were checked, starting with those that have "
-            "members",
+            f"only {_GROUPS_MAX} of {len(groups)} groups were checked, starting with those that "
+            "have members",
         )
     ordered = sorted(groups, key=lambda each: {"Stable": 1, "Empty": 2}.get(each.state, 0))
     return [each.group_id for each in ordered[:_GROUPS_MAX]]

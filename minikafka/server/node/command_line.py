@@ -6,7 +6,7 @@ from typing import Final
 HELP: Final = """\
 usage: minikafka-broker [server.properties] [options]
 
-Run a Kafka broker and controller. Apache Kafka's server.properties works unchanged. Without a
+Run a Kafka broker and controller. The file uses the same settings as Apache Kafka's. Without a
 file, the broker runs as a single-node cluster on port 9092 and stores its data in ./data.
 
   --override KEY=VALUE   override a setting from the file or the environment; can be repeated
@@ -25,10 +25,11 @@ file, the broker runs as a single-node cluster on port 9092 and stores its data 
                          temporary data, except in a background job or with --no-exit-with-parent
   --version, --help
 
-Environment variables also set settings: KAFKA_LOG_RETENTION_MS=1000 means log.retention.ms=1000.
-SIGTERM, SIGINT and SIGHUP start a graceful shutdown. A second SIGTERM or SIGINT exits immediately.
+Settings can also be environment variables: KAFKA_LOG_RETENTION_MS=1000 sets log.retention.ms=1000.
+SIGTERM, SIGINT and SIGHUP start a graceful shutdown. If a SIGTERM or SIGINT arrives at least
+0.2 seconds after the first signal, the process exits immediately.
 Exit status: 0 after a graceful shutdown, 1 if the broker fails to start or a disk fails, 2 for an
-invalid argument or setting, and 128 plus the signal number after a second signal.
+invalid argument or setting, and 128 plus the signal number after such an immediate exit.
 """
 
 

@@ -156,7 +156,7 @@ class LogDirectories:
     def start_background_tasks(self, dynamic_config: DynamicBrokerConfig) -> None:
         """Start the retention, checkpoint and log cleaner tasks."""
         replicas = self._replicas
-        assert replicas is not None, "the replicas must be loaded first"
+        assert replicas is not None, "the replicas must be loaded before the background tasks start"
         self._maintenance = Maintenance(
             settings=self._settings,
             replicas=replicas,

@@ -62,7 +62,8 @@ def _add_resources(parser: ArgumentParser, *more_pattern_types: str) -> None:
         type=str.lower,
         choices=("literal", "prefixed", *more_pattern_types),
         default="literal",
-        help="how resource names are matched (default: literal)",
+        help="how an ACL's resource name is matched against the names of resources (default: "
+        "literal)",
     )
 
 
@@ -81,11 +82,20 @@ def _add_entries(parser: ArgumentParser) -> None:
         parser, "--operation", "NAME", "an operation such as Read, Write or Describe (default: All)"
     )
     for option, meaning in (
-        ("--producer", "the operations that a producer needs on --topic and --transactional-id"),
-        ("--consumer", "the operations that a consumer needs on --topic and --group"),
+        (
+            "--producer",
+            "select the operations that a producer needs on the resources given with --topic and "
+            "--transactional-id",
+        ),
+        (
+            "--consumer",
+            "select the operations that a consumer needs on the resources given with --topic and "
+            "--group",
+        ),
         (
             "--idempotent",
-            "with --producer, include IdempotentWrite, which brokers before Kafka 2.8 require",
+            "with --producer, also select the IdempotentWrite operation, which brokers before "
+            "Kafka 2.8 require",
         ),
     ):
         parser.add_argument(option, action="store_true", help=meaning)

@@ -19,7 +19,9 @@ def parser() -> ArgumentParser:
     run = actions.add_parser("run", help="run experiments and store their results")
     run.add_argument("names", nargs="+", metavar="NAME", help="the name of an experiment, or `all`")
     run.add_argument(
-        "--full", action="store_true", help="run longer workloads with more rounds and sizes"
+        "--full",
+        action="store_true",
+        help="run the full experiments, which take longer and measure more rounds and sizes",
     )
     # The address has no default from the environment, so that a cluster is only put under load when
     # the user names it explicitly.
@@ -41,7 +43,12 @@ def parser() -> ArgumentParser:
         metavar="FILE",
         help="the file to write (default: report.html in the results directory)",
     )
-    form.add_argument("--markdown", type=Path, metavar="DIR", help="write Markdown pages instead")
+    form.add_argument(
+        "--markdown",
+        type=Path,
+        metavar="DIR",
+        help="write Markdown pages to DIR instead of an HTML report",
+    )
 
     profile = actions.add_parser("profile", help="create a flame graph of a broker under load")
     profile.add_argument(
@@ -73,6 +80,6 @@ def parser() -> ArgumentParser:
         action.add_argument(
             "--strict",
             action="store_true",
-            help="exit with status 1 if the measurements contradict an expected answer",
+            help="exit with status 1 if the results contradict a claim that an experiment makes",
         )
     return found

@@ -111,7 +111,7 @@ def _report(options: Namespace) -> int:
     for result in results:
         for claim in result.answer().refuted:
             print(
-                f"{result.experiment.name}: the measurements do not support this claim: {claim}",
+                f"{result.experiment.name}: this claim is contradicted by the results: {claim}",
                 file=sys.stderr,
             )
     return _exit_status(results, options)

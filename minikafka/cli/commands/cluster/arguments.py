@@ -67,7 +67,9 @@ def parser() -> ArgumentParser:
 def _add_retiring(parser: ArgumentParser) -> None:
     parser.add_argument("node", type=int, metavar="ID", help="the id of the broker")
     parser.add_argument(
-        "--dry-run", action="store_true", help="print the plan without moving any replicas"
+        "--dry-run",
+        action="store_true",
+        help="print the planned reassignments without moving any replicas",
     )
     parser.add_argument(
         "--allow-fewer-replicas",
@@ -93,5 +95,5 @@ def _add_new_voter(parser: ArgumentParser) -> None:
     source.add_argument(
         "--node-config",
         metavar="FILE",
-        help="read the ID and the listeners from the controller's server.properties",
+        help="read the node id and the listeners from the controller's server.properties",
     )

@@ -40,8 +40,8 @@ def parser() -> ArgumentParser:
     _add_resource(altering)
     for option, letter, meaning in (
         ("--set", "KEY=VALUE", "set a config"),
-        ("--append", "KEY=VALUE", "append a value to a list config"),
-        ("--subtract", "KEY=VALUE", "remove a value from a list config"),
+        ("--append", "KEY=VALUE", "append a value to a config that holds a list"),
+        ("--subtract", "KEY=VALUE", "remove a value from a config that holds a list"),
         ("--delete", "KEY", "reset a config to its default"),
     ):
         altering.add_argument(
@@ -62,5 +62,6 @@ def _add_resource(parser: ArgumentParser) -> None:
         nargs="?",
         default="",
         metavar="NAME",
-        help="the resource's name or broker id (omit it for the cluster-wide broker defaults)",
+        help="the name of the resource, or the id of a broker; omit the broker id to select the "
+        "defaults that apply to all brokers",
     )

@@ -29,7 +29,8 @@ values for -o:
 def parser() -> ArgumentParser:
     found = ArgumentParser(
         "minikafka consume",
-        description="Read records and write them to stdout, by default only their values.",
+        description="Read records and write them to stdout. By default, only their values are "
+        "written.",
     )
     found.formatter_class = RawDescriptionHelpFormatter
     found.epilog = _EPILOG
@@ -43,8 +44,10 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="OFFSET",
-        help="where to start or stop, see below (default: beginning, or end for a group without "
-        "committed offsets)",
+        help="the position at which to start reading, or a time at which to stop; the values are "
+        "listed below. By default, the command starts at the beginning of each partition. "
+        "With --group, it starts at the group's committed offset by default, or at the end "
+        "of a partition that has no committed offset.",
     )
     found.add_argument(
         "-p",
@@ -77,7 +80,7 @@ def parser() -> ArgumentParser:
         "-e",
         "--exit",
         action="store_true",
-        help="exit after reading all records that existed at startup",
+        help="exit after reading all records that existed when the command started",
     )
     found.add_argument(
         "--isolation",
@@ -107,6 +110,9 @@ def _add_output(found: ArgumentParser) -> None:
         help="the text to print after each record (default: \\n)",
     )
     found.add_argument(
-        "-Z", "--null", action="store_true", help="print null keys and values as NULL"
+        "-Z",
+        "--null",
+        action="store_true",
+        help="print the text 'NULL' for keys and values that are null",
     )
     found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")

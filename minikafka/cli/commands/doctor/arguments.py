@@ -18,8 +18,8 @@ def parser() -> ArgumentParser:
         "file",
         nargs="?",
         metavar="server.properties",
-        help="the settings of a node on this machine; also checks the node's directories, process "
-        "and connections to the voters",
+        help="the configuration file of a node on this machine; if it is given, the command also "
+        "checks the node's directories, process and connections to the voters",
     )
     add_admin_connection(found)
     found.add_argument(
@@ -37,7 +37,7 @@ def parser() -> ArgumentParser:
         help="how long to observe lagging groups and open transactions (default: %(default)s)",
     )
     node = found.add_argument_group(
-        "options that describe how the node is started (with server.properties)"
+        "options that describe how the node is started (these require server.properties)"
     )
     node.add_argument(
         "--override",

@@ -24,7 +24,9 @@ def parser() -> ArgumentParser:
     found.add_argument("--files", metavar="A,B", help="a comma-separated list of files to print")
     found.add_argument("--print-data-log", action="store_true", help="print keys and values")
     found.add_argument(
-        "--deep-iteration", action="store_true", help="print each record as well as each batch"
+        "--deep-iteration",
+        action="store_true",
+        help="print each record in addition to the header of each batch",
     )
     decoders = found.add_mutually_exclusive_group()
     for name, topic in _DECODERS.items():

@@ -104,7 +104,7 @@ class IndexDump:
         size = len(file.content)
         if size % entry_bytes:
             self._findings.damage(
-                file.path, what, f"the size of {size} bytes is not a multiple of {entry_bytes}"
+                file.path, what, f"the file size of {size} bytes is not a multiple of {entry_bytes}"
             )
         elif not sound:
             self._findings.damage(file.path, what, "the last entry is smaller than the first")

@@ -56,13 +56,14 @@ def parser() -> ArgumentParser:
 
     resetting = actions.add_parser(
         "reset-offsets",
-        help="reset the offsets of a group that has no members; only prints the plan unless "
-        "--execute is given",
+        help="reset the offsets of a group that has no members; without --execute, the command "
+        "only prints the new offsets",
     )
     _add_resetting(resetting)
 
     exporting = actions.add_parser(
-        "export-offsets", help="print a group's offsets in the format of reset-offsets --from-file"
+        "export-offsets",
+        help="print a group's offsets in the format that reset-offsets --from-file reads",
     )
     exporting.add_argument("group", metavar="GROUP", help="the group id")
     _add_topics(exporting, "(default: all)")
@@ -83,14 +84,24 @@ def _add_resetting(resetting: ArgumentParser) -> None:
     resetting.add_argument("group", metavar="GROUP", help="the group id")
     _add_topics(resetting, "(default: all partitions with committed offsets)")
     target = resetting.add_mutually_exclusive_group(required=True)
-    target.add_argument("--to-earliest", action="store_true", help="reset to the start of the log")
-    target.add_argument("--to-latest", action="store_true", help="reset to the end of the log")
+    target.add_argument(
+        "--to-earliest", action="store_true", help="reset the offsets to the start of the log"
+    )
+    target.add_argument(
+        "--to-latest", action="store_true", help="reset the offsets to the end of the log"
+    )
     target.add_argument(
         "--to-current",
         action="store_true",
-        help="keep the committed offsets, but move any that are out of range into the log",
+        help="keep the committed offsets, but move any offset that is out of range to the start "
+        "or the end of the log",
     )
-    target.add_argument("--to-offset", type=int, metavar="OFFSET", help="reset to this offset")
+    target.add_argument(
+        "--to-offset",
+        type=int,
+        metavar="OFFSET",
+        help="reset every selected partition to this offset",
+    )
     target.add_argument(
         "--shift-by",
         type=int,
@@ -101,13 +112,13 @@ def _add_resetting(resetting: ArgumentParser) -> None:
         "--to-timestamp",
         type=int,
         metavar="MS",
-        help="reset to a time in milliseconds since the epoch",
+        help="reset the offsets to this time, given in milliseconds since the epoch",
     )
     target.add_argument(
         "--to-datetime",
         metavar="TIME",
-        help="reset to a date such as 2026-01-31T12:00:00.000 (UTC unless it has a suffix such as "
-        "+02:00), or a relative time such as -2h",
+        help="reset the offsets to a date such as 2026-01-31T12:00:00.000 (UTC unless it has a "
+        "suffix such as +02:00), or a relative time such as -2h",
     )
     target.add_argument(
         "--from-file",
@@ -116,7 +127,9 @@ def _add_resetting(resetting: ArgumentParser) -> None:
         "or rpk",
     )
     target.add_argument(
-        "--to-group", metavar="GROUP", help="copy the committed offsets of this other group"
+        "--to-group",
+        metavar="GROUP",
+        help="reset the offsets to the committed offsets of the group named here",
     )
     resetting.add_argument(
         "--type",

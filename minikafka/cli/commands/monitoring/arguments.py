@@ -18,6 +18,7 @@ def parser() -> ArgumentParser:
         "targets",
         nargs="*",
         metavar="HOST:PORT",
-        help="the address of each node's --metrics-port (default: 127.0.0.1:9404)",
+        help="the address at which each node serves its metrics, as set with --metrics-port "
+        "(default: 127.0.0.1:9404)",
     )
     return found

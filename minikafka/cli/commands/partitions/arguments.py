@@ -17,8 +17,8 @@ def parser() -> ArgumentParser:
 
     reassigning = actions.add_parser(
         "reassign",
-        help="rebalance replicas or change the replication factor; only prints the plan unless "
-        "--execute is given",
+        help="rebalance replicas or change the replication factor; without --execute, the command "
+        "only prints the planned reassignments",
     )
     _add_topics(reassigning, "the partitions to reassign (or use --all or --from-file)")
     _add_reassigning(reassigning)
@@ -34,12 +34,12 @@ def parser() -> ArgumentParser:
     _add_topics(cancelling, "the partitions whose reassignments to cancel (default: all)")
 
     electing = actions.add_parser("elect", help="move leadership back to the preferred replicas")
-    _add_topics(electing, "the partitions that need an election (default: all)")
+    _add_topics(electing, "the partitions for which to elect leaders (default: all)")
     electing.add_argument(
         "--unclean",
         action="store_true",
-        help="instead, elect an out-of-sync replica for partitions without a leader; records that "
-        "the replica lacks are lost",
+        help="run an unclean election, which makes an out-of-sync replica the leader of each "
+        "partition that has no leader; records that this replica lacks are lost",
     )
     add_yes(electing)
     for action in actions.choices.values():
@@ -86,15 +86,19 @@ def _add_reassigning(parser: ArgumentParser) -> None:
         "--from-file",
         "--reassignment-json-file",
         metavar="FILE",
-        help="read the plan from a file written by --json or kafka-reassign-partitions",
+        help="read the reassignment plan from a file written by --json or "
+        "kafka-reassign-partitions",
     )
     parser.add_argument(
-        "--execute", action="store_true", help="run the plan and wait until it has finished"
+        "--execute",
+        action="store_true",
+        help="start the planned reassignments and wait until they have finished",
     )
     parser.add_argument(
         "--no-wait",
         action="store_true",
-        help="start the plan without waiting; use `minikafka partitions moves --wait` later",
+        help="start the planned reassignments without waiting for them; to wait for them later, "
+        "run `minikafka partitions moves --wait`",
     )
     add_throttle(parser)
     add_yes(parser)

@@ -14,10 +14,13 @@ def parser() -> ArgumentParser:
         "one record.",
     )
     found.add_argument(
-        "topic", nargs="?", metavar="TOPIC", help="the topic to write to; optional with --json"
+        "topic",
+        nargs="?",
+        metavar="TOPIC",
+        help="the topic to write to; it may be omitted with --json",
     )
     add_connection(found)
-    found.add_argument("-k", "--key", help="the key of every record")
+    found.add_argument("-k", "--key", help="use this key for every record")
     found.add_argument(
         "-K",
         "--key-delimiter",
@@ -38,8 +41,8 @@ def parser() -> ArgumentParser:
         action="append",
         default=[],
         metavar="NAME=VALUE",
-        help="add this header to every record (NAME without a value adds a null header); may be "
-        "repeated",
+        help="add this header to every record (if only NAME is given, the header's value is "
+        "null); may be repeated",
     )
     found.add_argument("-p", "--partition", type=int, help="send every record to this partition")
     found.add_argument(
@@ -60,8 +63,8 @@ def parser() -> ArgumentParser:
     layout.add_argument(
         "-f",
         "--format",
-        help="the input format of a record, with the tokens of `consume -f`, such as "
-        "'%%k\\t%%s\\n'",
+        help="the input format of a record, written with the same tokens as for `consume -f`, "
+        "such as '%%k\\t%%s\\n'",
     )
     layout.add_argument(
         "--json",
@@ -72,7 +75,7 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--copy",
         action="store_true",
-        help="send all records to TOPIC, even if a line names another topic",
+        help="send all records to TOPIC, even if an input line names another topic",
     )
     found.add_argument("-q", "--quiet", action="store_true", help="do not show progress")
     return found

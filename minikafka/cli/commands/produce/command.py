@@ -112,8 +112,8 @@ class _Production:
             )
         if self._delimiter.endswith(b"\n") and b"\r\n" in b"\n".join([*parts, b""]):
             self._warn(
-                "lines end with a carriage return (CR), which becomes part of each record; use "
-                "-D '\\r\\n' to remove it"
+                "the input lines end with a carriage return (CR), which becomes part of each "
+                "record; use -D '\\r\\n' to remove it"
             )
 
     def _warn(self, text: str) -> None:

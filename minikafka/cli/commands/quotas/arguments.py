@@ -20,9 +20,13 @@ def parser() -> ArgumentParser:
     found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     describing = actions.add_parser(
-        "describe", aliases=["list"], help="show all quotas, or those of one entity"
+        "describe",
+        aliases=["list"],
+        help="show all quotas, or those of one user, client id or IP address",
     )
-    altering = actions.add_parser("alter", help="set or delete the quotas of an entity")
+    altering = actions.add_parser(
+        "alter", help="set or delete the quotas of a user, a client id or an IP address"
+    )
     for option, value, meaning in (
         ("--set", "KEY=NUMBER", "set a quota, such as producer_byte_rate=1048576"),
         ("--delete", "KEY", "delete a quota"),

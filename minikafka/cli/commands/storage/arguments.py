@@ -97,14 +97,16 @@ def _add_formatting(formatting: ArgumentParser) -> None:
         "-I",
         "--initial-controllers",
         metavar="ID@HOST:PORT:DIRECTORY-ID,…",
-        help="the initial voters of a dynamic quorum; use the same list on each of them",
+        help="the initial voters of a dynamic quorum; use the same list when you format each of "
+        "these voters",
     )
 
 
 def _add_repair(repairing: ArgumentParser) -> None:
     repairing.description = (
-        "Read every batch, report the corrupt offsets and skip them, so that consumers and "
-        "followers can read past them. The damaged bytes are kept in .cut files next to the log."
+        "Read every record batch and report the offsets of corrupt batches. Then skip those "
+        "batches, so that consumers and followers can read past them. The damaged bytes are kept "
+        "in .cut files next to the log."
     )
     repairing.add_argument(
         "paths",
@@ -118,7 +120,7 @@ def _add_repair(repairing: ArgumentParser) -> None:
     repairing.add_argument(
         "--dry-run",
         action="store_true",
-        help="only report damage, and exit with status 1 if there is any",
+        help="report damage without repairing it, and exit with status 1 if there is any",
     )
     repairing.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
     repairing.add_argument("--json", action="store_true", help="print one JSON document")

@@ -60,8 +60,9 @@ def parser() -> ArgumentParser:
         "--time",
         default="latest",
         metavar="TIME",
-        help="earliest, latest, max-timestamp, milliseconds since the epoch, a date, or a "
-        "relative time such as -2h (default: latest)",
+        help="which offsets to show: 'earliest', 'latest', 'max-timestamp', or the offsets at a "
+        "time, given in milliseconds since the epoch, as a date, or as a relative time such "
+        "as -2h (default: latest)",
     )
 
     sizes = actions.add_parser("sizes", help="show the disk usage of topics, largest first")
@@ -132,14 +133,15 @@ def _add_records(records: ArgumentParser) -> None:
     records.add_argument(
         "--before",
         metavar="OFFSET|DATE",
-        help="an offset, a date, a relative time such as -7d, or a timestamp as @MS; -1 deletes "
-        "all records (default: all records, after confirmation on a terminal)",
+        help="delete the records before this point, which is an offset, a date, a relative time "
+        "such as -7d, or @ followed by a timestamp in milliseconds; -1 deletes all records "
+        "(default: all records, after confirmation on a terminal)",
     )
     records.add_argument(
         "--from-file",
         "--offset-json-file",
         metavar="FILE",
-        help="read offsets from a file with the JSON of kafka-delete-records or with "
-        "topic,partition,offset lines",
+        help="read the offsets from a file that is either in the JSON format of "
+        "kafka-delete-records or has lines of the form topic,partition,offset",
     )
     add_yes(records)

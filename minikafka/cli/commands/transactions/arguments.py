@@ -26,10 +26,12 @@ def parser() -> ArgumentParser:
         "--longer-than",
         type=int,
         metavar="MS",
-        help="list only transactions that have been running for longer than this",
+        help="list only transactions that have been running for longer than this many milliseconds",
     )
     listing.add_argument(
-        "--id-pattern", metavar="RE2", help="list only ids that fully match this pattern"
+        "--id-pattern",
+        metavar="RE2",
+        help="list only transactional ids that fully match this pattern",
     )
 
     describing = actions.add_parser(
@@ -53,8 +55,9 @@ def parser() -> ArgumentParser:
         type=int,
         default=900_000,
         metavar="MS",
-        help="report only producers that have written nothing for this long; use at least the "
-        "brokers' transaction.max.timeout.ms (default: %(default)s)",
+        help="report only producers that have written nothing for this many milliseconds; the "
+        "value should be at least the brokers' transaction.max.timeout.ms (default: "
+        "%(default)s)",
     )
 
     aborting = actions.add_parser("abort", help="abort a hanging transaction in one partition")

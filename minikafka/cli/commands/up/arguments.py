@@ -13,22 +13,22 @@ def parser() -> ArgumentParser:
         "--brokers",
         type=int,
         metavar="N",
-        help="the number of brokers (default: 3, or 4 with --faults --console so that all guided "
-        "scenes work)",
+        help="the number of brokers (default: 3; with both --faults and --console the default is "
+        "4, because a demonstration in the console needs 4 brokers)",
     )
     found.add_argument(
         "--port",
         type=int,
-        help="the port of the first broker, or 0 for free ports; other brokers use the following "
-        "ports, and controllers use the ports 1000 higher (default: 9092, or 9192, 9292, … "
-        "if that is in use)",
+        help="the port of the first broker, or 0 to use any free ports. The other brokers use the "
+        "next consecutive ports, and each controller uses its broker's port plus 1000. "
+        "(default: 9092; if those ports are in use, 9192, 9292 and so on are tried)",
     )
     found.add_argument(
         "--metrics-port",
         type=int,
         metavar="PORT",
         help="serve /metrics, /livez and /readyz without authentication; the first broker uses "
-        "PORT and other brokers use the following ports (0 selects free ports)",
+        "PORT and the other brokers use the next consecutive ports (0 selects free ports)",
     )
     found.add_argument(
         "--data",
@@ -52,7 +52,8 @@ def parser() -> ArgumentParser:
     found.add_argument(
         "--console",
         action="store_true",
-        help="also serve the web console; with --faults, it includes the What if page",
+        help="also serve the web console; with --faults, the console includes the 'What if' page, "
+        "which demonstrates failures",
     )
     found.add_argument(
         "--console-port",
@@ -74,14 +75,15 @@ def _add_test_cluster(found: ArgumentParser) -> None:
     found.add_argument(
         "--faults",
         action="store_true",
-        help="run a temporary test cluster with an HTTP API for faults, time control and "
-        "snapshots, and print its addresses as one line of JSON",
+        help="run a temporary test cluster with an HTTP API for injecting faults, controlling "
+        "time and taking snapshots, and print the cluster's addresses as one line of JSON",
     )
     found.add_argument(
         "--security",
         metavar="KIND",
-        help="like --faults, but secured with tls, mtls, plain, scram-sha-256, scram-sha-512 or "
-        "oauthbearer; writes a client settings file for each user",
+        help="run a test cluster as --faults does, but with security enabled. KIND is tls, mtls, "
+        "plain, scram-sha-256, scram-sha-512 or oauthbearer. The command writes a client "
+        "settings file for each user",
     )
     found.add_argument(
         "--user",
@@ -89,7 +91,7 @@ def _add_test_cluster(found: ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME[=PASSWORD]",
-        help="with --security, create this user in addition to admin; may be repeated",
+        help="with --security, create this user in addition to the user 'admin'; may be repeated",
     )
     found.add_argument(
         "--right",
@@ -104,5 +106,5 @@ def _add_test_cluster(found: ArgumentParser) -> None:
         "--http-port",
         type=int,
         metavar="PORT",
-        help="the port of the HTTP API of --faults (default: a free port)",
+        help="the port of the HTTP API that --faults starts (default: a free port)",
     )

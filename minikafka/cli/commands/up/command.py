@@ -265,7 +265,8 @@ def _check_voters(directory: Path, found: dict[int, MetaProperties], count: int)
     if had != has:
         raise ToolError(
             f"{directory} contains a cluster of {max(found)} broker(s) with voters 1 to {had}; "
-            f"--brokers {count} would change the voters to 1 to {has}, which is not possible"
+            f"--brokers {count} would require voters 1 to {has}, but the set of voters cannot be "
+            "changed"
         )
 
 

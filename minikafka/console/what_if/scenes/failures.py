@@ -18,7 +18,7 @@ async def _start_load(stage: Stage, partition_count: int) -> None:
 
 async def _until_flowing(stage: Stage) -> None:
     load = stage.clients.load
-    assert load is not None, "the workload has been started"
+    assert load is not None, "the workload must have been started"
     sent = load.acknowledged + load.waiting + 2 * _PARTITIONS
     await stage.until(
         "records are written and read", lambda: min(load.acknowledged, load.read) >= sent

@@ -81,10 +81,12 @@ class ClusterSeries:
             f"{prefix}in_sync_replica", "Number of in-sync replicas of the partition."
         )
         preferred = out.gauge(
-            f"{prefix}leader_is_preferred", "1 if the preferred replica is the leader."
+            f"{prefix}leader_is_preferred",
+            "1 if the partition's preferred replica is its leader, otherwise 0.",
         )
         under = out.gauge(
-            f"{prefix}under_replicated_partition", "1 if the partition is under-replicated."
+            f"{prefix}under_replicated_partition",
+            "1 if the partition is under-replicated, otherwise 0.",
         )
         for topic in list(self._quorum.image.topics.values()):
             of_topic = label("topic", topic.name)
@@ -109,10 +111,12 @@ class ClusterSeries:
     def _write_broker(self, out: Exposition, image: MetadataImage) -> None:
         prefix = "kafka_server_replicamanager_"
         out.counter(
-            f"{prefix}isrshrinks_total", "ISR shrinks of partitions that this broker leads."
+            f"{prefix}isrshrinks_total",
+            "Number of times that the ISR shrank in partitions that this broker leads.",
         ).add(self._isr_shrinks)
         out.counter(
-            f"{prefix}isrexpands_total", "ISR expansions of partitions that this broker leads."
+            f"{prefix}isrexpands_total",
+            "Number of times that the ISR grew in partitions that this broker leads.",
         ).add(self._isr_expands)
         own = image.brokers.get(self._settings.node_id)
         if own is not None and not own.fenced and own.endpoints:
@@ -124,7 +128,7 @@ class ClusterSeries:
         for name, help_text, value in (
             (
                 "activecontrollercount",
-                "1 if this is the active controller.",
+                "1 if this node is the active controller, otherwise 0.",
                 self._quorum.is_leader,
             ),
             ("activebrokercount", "Number of unfenced brokers.", counts["brokers"]),
@@ -141,5 +145,5 @@ class ClusterSeries:
             out.gauge(f"kafka_controller_kafkacontroller_{name}", help_text).add(value)
         name = "kafka_controller_controllerstats_uncleanleaderelections_total"
         out.counter(
-            name, "Unclean leader elections while this node was the active controller."
+            name, "Number of unclean leader elections while this node was the active controller."
         ).add(self._unclean_elections)

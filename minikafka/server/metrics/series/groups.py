@@ -82,7 +82,8 @@ class GroupSeries:
         )
         lag_ms = out.gauge(
             "kafka_consumer_lag_millis",
-            "Milliseconds since a scrape first saw the group's oldest unconsumed record.",
+            "Milliseconds since a metrics scrape first observed the oldest record that the group "
+            "has not consumed.",
         )
         for group_id, topic, committed in self._offsets():
             of_topic = f"{label('consumergroup', group_id)},{label('topic', topic)}"

@@ -35,7 +35,11 @@ class QuorumSeries:
         for name, help_text, value in (
             ("current_leader", "Id of the quorum leader, or -1 if unknown.", quorum.leader_id),
             ("current_epoch", "Current epoch of the metadata quorum.", node.epoch),
-            ("current_vote", "Id of the node that this node voted for, or -1.", vote),
+            (
+                "current_vote",
+                "Id of the node that this node voted for, or -1 if it has not voted.",
+                vote,
+            ),
             (
                 "high_watermark",
                 "High watermark of the metadata log, or -1 if unknown.",
@@ -44,17 +48,19 @@ class QuorumSeries:
             ("log_end_offset", "End offset of the metadata log.", quorum.log_end_offset),
             (
                 "append_records_rate",
-                "Metadata records appended per second as the leader.",
+                "Number of metadata records that this node appends per second as the quorum "
+                "leader.",
                 rate * node.is_leader,
             ),
             (
                 "fetch_records_rate",
-                "Metadata records fetched per second from the leader.",
+                "Number of metadata records that this node fetches per second from the quorum "
+                "leader.",
                 rate * (not node.is_leader),
             ),
             (
                 "commit_latency_avg",
-                "Average time in ms to commit metadata as the leader.",
+                "Average time in ms that this node takes to commit metadata as the quorum leader.",
                 commits and wait_s * 1000 / commits,
             ),
         ):
@@ -63,7 +69,11 @@ class QuorumSeries:
             1, f'current_state="{_state_name(node)}"'
         )
         for name, help_text, value in (
-            ("request", "Raft requests sent to other nodes.", traffic.requests),
+            (
+                "request",
+                "Number of Raft requests that this node has sent to other nodes.",
+                traffic.requests,
+            ),
             ("outgoing_byte", "Bytes sent in Raft requests.", traffic.request_bytes),
             ("response", "Raft responses received.", traffic.responses),
             ("incoming_byte", "Bytes received in Raft responses.", traffic.response_bytes),

@@ -32,9 +32,12 @@ def write_replicas(out: Exposition, services: BrokerServices) -> Iterator[None]:
     states = [
         (name, out.gauge(f"kafka_cluster_partition_{name}", help_text))
         for name, help_text in (
-            ("underreplicated", "1 if the partition is under-replicated."),
-            ("underminisr", "1 if the ISR is below min.insync.replicas."),
-            ("atminisr", "1 if the ISR is at min.insync.replicas."),
+            ("underreplicated", "1 if the partition is under-replicated, otherwise 0."),
+            (
+                "underminisr",
+                "1 if the ISR has fewer replicas than min.insync.replicas, otherwise 0.",
+            ),
+            ("atminisr", "1 if the size of the ISR equals min.insync.replicas, otherwise 0."),
         )
     ]
     counts: Counter[str] = Counter()
@@ -78,12 +81,13 @@ def _write_counts(out: Exposition, services: BrokerServices, counts: Counter[str
         ),
         (
             "underminisrpartitioncount",
-            "Number of partitions led by this broker that are below min.insync.replicas.",
+            "Number of partitions led by this broker whose ISR is smaller than "
+            "min.insync.replicas.",
             counts["underminisr"],
         ),
         (
             "atminisrpartitioncount",
-            "Number of partitions led by this broker that are at min.insync.replicas.",
+            "Number of partitions led by this broker whose ISR size equals min.insync.replicas.",
             counts["atminisr"],
         ),
     ):

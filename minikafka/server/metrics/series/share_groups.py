@@ -35,7 +35,8 @@ def write_backlog(
     """
     start_offset = out.gauge(
         "kafka_sharegroup_start_offset",
-        "Start offset of the share partition. All earlier records are done.",
+        "Start offset of the share partition. The share group has finished with all earlier "
+        "records.",
     )
     lag = out.gauge(
         "kafka_sharegroup_lag",

@@ -18,11 +18,15 @@ if TYPE_CHECKING:
     from minikafka.server.replication.replica_manager import ReplicaManager
 
 _COUNTERS: Final = (
-    ("bytes_in", "bytesin", "Bytes appended as the leader."),
-    ("messages_in", "messagesin", "Records appended as the leader."),
+    ("bytes_in", "bytesin", "Bytes that this broker has appended as the partition leader."),
+    ("messages_in", "messagesin", "Records that this broker has appended as the partition leader."),
     ("bytes_out", "bytesout", "Bytes sent to consumers."),
     ("replication_bytes_out", "replicationbytesout", "Bytes sent to followers."),
-    ("produce_requests", "totalproducerequests", "Produce requests, counted per partition."),
+    (
+        "produce_requests",
+        "totalproducerequests",
+        "Number of produce requests, counted once for each partition in a request.",
+    ),
     (
         "failed_produce_requests",
         "failedproducerequests",
@@ -31,7 +35,7 @@ _COUNTERS: Final = (
     (
         "fetch_requests",
         "totalfetchrequests",
-        "Fetch requests, counted per partition in the response.",
+        "Number of fetch requests, counted once for each partition in the response.",
     ),
     ("failed_fetch_requests", "failedfetchrequests", "Fetch requests that failed unexpectedly."),
 )

@@ -114,7 +114,11 @@ class SaslAuthenticator:
         `ProtocolError` if the frame is malformed.
         """
         if self._state is _State.REFUSED:
-            return Reply(None, f"re-authentication with a mechanism other than {self._mechanism}")
+            return Reply(
+                None,
+                "the client attempted re-authentication with a mechanism other than "
+                f"{self._mechanism}",
+            )
         if self._state is _State.BARE_TOKENS:
             try:
                 return Reply(self._evaluate(bytes(frame), now_ms, wall_ms))
@@ -134,7 +138,9 @@ class SaslAuthenticator:
             return self._handshake(header, body)
         if key != ApiKey.API_VERSIONS or not self._api_versions_left or len(body) > _SMALL_BYTES:
             return self._refuse(
-                None, f"{ApiKey(key).name} before authentication: this listener uses SASL"
+                None,
+                f"the client sent {ApiKey(key).name} before authentication: this listener uses "
+                "SASL",
             )
         self._api_versions_left = 0 if _is_known_version(header) else self._api_versions_left - 1
         return None

@@ -84,7 +84,8 @@ class SslContexts:
                     end.do_handshake()
         except ssl.SSLError as error:
             raise SecurityConfigError(
-                f"brokers could not connect to each other with these stores: {tls_reason(error)}"
+                "brokers could not connect to each other with these key stores and trust stores: "
+                f"{tls_reason(error)}"
             ) from None
 
     def _context(self, side: int, verify_mode: ssl.VerifyMode) -> ssl.SSLContext:
