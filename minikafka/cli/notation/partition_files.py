@@ -27,7 +27,9 @@ from minikafka_client import TopicPartition
 
 T = TypeVar("T")
 _Entry = tuple[str, Any, Any, Any]
-"""An unvalidated entry: its location in the file, its topic, its partition and its value."""
+"""An entry of a replicas file or an offsets file, before it is validated. It holds the entry's
+location in the file, its topic, its partition and its value.
+"""
 
 _COLUMNS: Final = ["group", "topic", "partition", "offset"]
 
@@ -139,8 +141,8 @@ def _line_entries(text: str, group: str | None) -> list[_Entry]:
     if groups and not entries:
         others = some_of(sorted(map(str, groups)), 5)
         raise ValueError(
-            f"the file only has offsets of {others}; remove the group column to use it for any "
-            "group"
+            f"the file only has offsets of {others}; remove the group column to use the file for "
+            "any group"
         )
     return entries
 

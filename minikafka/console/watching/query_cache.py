@@ -21,15 +21,17 @@ _KEPT: Final = 64
 _ERROR_KEPT_S: Final = 0.5
 _BRIEF_WAIT_S: Final = 0.15
 _WAIT_S: Final = 0.5
-"""How long a request waits for a fresh result if an older result is available."""
+"""How long an HTTP request waits for a query to be refreshed if the cache still holds an older
+result of that query.
+"""
 
 
 class Query(NamedTuple, Generic[T]):
     """A cacheable query of the cluster.
 
-    `ttl_s` returns how long a result stays valid, which is longer for results that are
-    expensive for the brokers. If `outlives_changes` is true, the result stays cached when the user
-    changes something.
+    `ttl_s` is a function that returns how long a result stays valid. Results that are expensive for
+    the brokers to compute stay valid longer. If `outlives_changes` is true, the result stays cached
+    when the user changes the cluster through the console.
     """
 
     key: Hashable
@@ -63,7 +65,7 @@ class QueryCache:
         Raises the query's ClientError or RequestError if it failed.
         """
         entry = self._renewed(query)
-        assert entry.task is not None, "_renewed() has started the query"
+        assert entry.task is not None, "_renewed() must have started the query"
         if not entry.task.done():
             is_first = entry.value is None and entry.error is None
             await asyncio.wait([entry.task], timeout=None if is_first else _WAIT_S)
@@ -82,9 +84,11 @@ class QueryCache:
         return value
 
     async def get_briefly(self, query: Query[T]) -> T | None:
-        """Wait briefly for a fresh result, then return the latest result or None."""
+        """Wait briefly for a fresh result of a query. Return the query's latest result, or None if
+        it has no result yet.
+        """
         entry = self._renewed(query)
-        assert entry.task is not None, "_renewed() has started the query"
+        assert entry.task is not None, "_renewed() must have started the query"
         await asyncio.wait([entry.task], timeout=_BRIEF_WAIT_S)
         value: T | None = entry.value
         return value

@@ -86,14 +86,14 @@ async def observe_activity(
 
 
 def _most_active(survey: Survey, groups: Sequence[GroupListing]) -> list[str]:
-    """Return the ids of the groups to check: rebalancing groups first, then stable, then empty
-    ones.
+    """Return the ids of the groups to check. Groups that are rebalancing come first, followed by
+    stable groups and then by empty groups.
     """
     if len(groups) > _GROUPS_MAX:
         survey.record_gap(
             "groups",
-            f"only {_GROUPS_MAX} of {len(groups)} were checked, starting with those that have "
-            "members",
+            f"only {_GROUPS_MAX} of {len(groups)} groups were checked, starting with those that "
+            "have members",
         )
     ordered = sorted(groups, key=lambda each: {"Stable": 1, "Empty": 2}.get(each.state, 0))
     return [each.group_id for each in ordered[:_GROUPS_MAX]]

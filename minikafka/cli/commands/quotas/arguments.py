@@ -11,17 +11,22 @@ ENTITY_TYPES: Final = ("user", "client-id", "ip")
 
 
 def parser() -> ArgumentParser:
-    """Build the argument parser.
+    """Build the argument parser for `minikafka quotas`.
 
-    Each entity is stored under the name of its entity type. The value is None if the option was not
-    given, and True for the default entity.
+    The parser stores the name of each quota entity (a user, a client id or an IP address) under its
+    entity type. The stored value is None if the option was not given, and True if the default quota
+    of that type was selected.
     """
     found = ArgumentParser("minikafka quotas", description="Describe and change client quotas.")
     actions = found.add_subparsers(dest="action", required=True, metavar="ACTION")
     describing = actions.add_parser(
-        "describe", aliases=["list"], help="show all quotas, or those of one entity"
+        "describe",
+        aliases=["list"],
+        help="show all quotas, or those of one user, client id or IP address",
     )
-    altering = actions.add_parser("alter", help="set or delete the quotas of an entity")
+    altering = actions.add_parser(
+        "alter", help="set or delete the quotas of a user, a client id or an IP address"
+    )
     for option, value, meaning in (
         ("--set", "KEY=NUMBER", "set a quota, such as producer_byte_rate=1048576"),
         ("--delete", "KEY", "delete a quota"),

@@ -34,7 +34,9 @@ class GroupSeries:
         return (each.shard.state for each in self._coordinators.contexts() if each.is_active)
 
     def _offsets(self) -> Iterator[tuple[str, str, Committed]]:
-        """Yield (group, topic, offsets by partition), reading each entry on demand."""
+        """Yield a (group, topic, offsets by partition) tuple for each topic in which a group has
+        committed offsets. Each entry is read only when the iteration reaches it.
+        """
         for state in self._states():
             for group_id in list(state.offsets):
                 topics = state.offsets.get(group_id, {})
@@ -80,7 +82,8 @@ class GroupSeries:
         )
         lag_ms = out.gauge(
             "kafka_consumer_lag_millis",
-            "Milliseconds since a scrape first saw the group's oldest unconsumed record.",
+            "Milliseconds since a metrics scrape first observed the oldest record that the group "
+            "has not consumed.",
         )
         for group_id, topic, committed in self._offsets():
             of_topic = f"{label('consumergroup', group_id)},{label('topic', topic)}"

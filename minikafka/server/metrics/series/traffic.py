@@ -18,11 +18,15 @@ if TYPE_CHECKING:
     from minikafka.server.replication.replica_manager import ReplicaManager
 
 _COUNTERS: Final = (
-    ("bytes_in", "bytesin", "Bytes appended as the leader."),
-    ("messages_in", "messagesin", "Records appended as the leader."),
+    ("bytes_in", "bytesin", "Bytes that this broker has appended as the partition leader."),
+    ("messages_in", "messagesin", "Records that this broker has appended as the partition leader."),
     ("bytes_out", "bytesout", "Bytes sent to consumers."),
     ("replication_bytes_out", "replicationbytesout", "Bytes sent to followers."),
-    ("produce_requests", "totalproducerequests", "Produce requests, counted per partition."),
+    (
+        "produce_requests",
+        "totalproducerequests",
+        "Number of produce requests, counted once for each partition in a request.",
+    ),
     (
         "failed_produce_requests",
         "failedproducerequests",
@@ -31,7 +35,7 @@ _COUNTERS: Final = (
     (
         "fetch_requests",
         "totalfetchrequests",
-        "Fetch requests, counted per partition in the response.",
+        "Number of fetch requests, counted once for each partition in the response.",
     ),
     ("failed_fetch_requests", "failedfetchrequests", "Fetch requests that failed unexpectedly."),
 )
@@ -54,7 +58,9 @@ class BrokerTraffic:
         partition.traffic = self._topics.setdefault(key, TopicTraffic())
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Move the counts of newly deleted topics into the totals."""
+        """Handle a metadata change by adding the traffic counts of any newly deleted topics to the
+        broker-wide totals.
+        """
         for name, topic in delta.deleted_topics.items():
             if (traffic := self._topics.pop((name, topic.topic_id), None)) is not None:
                 for field in self._of_deleted:
