@@ -280,8 +280,9 @@ def valid_versions(key: int) -> Versions:
 
 
 def first_flexible(key: int) -> int:
-    """Return an API's first version with compact lengths and tagged fields
-    (KIP-482), or `NEVER`.
+    """Return the first flexible version of an API, or `NEVER` if it has none.
+
+    A flexible version uses compact lengths and tagged fields (KIP-482).
     """
     return _APIS[ApiKey(key)][2]
 

@@ -23,8 +23,8 @@ M_co = TypeVar("M_co", bound=Message, covariant=True)
 
 
 class Decode(Protocol[M_co]):
-    """A compiled decoder, which reads one message at `position` and returns it with its end
-    position.
+    """A compiled decoder. It reads one message at `position`, and returns the message and the
+    position at which the message ends.
     """
 
     def __call__(self, buffer: Buffer, position: int = 0, /) -> tuple[M_co, int]: ...
@@ -58,7 +58,7 @@ def encoder(cls: type[Message], version: int) -> Encode:
 
 
 def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> tuple[M, int]:
-    """Decode one message, and return it with the position that follows it.
+    """Decode one message, and return the message and the buffer position at which it ends.
 
     Fields that hold record batches are views of the buffer. All other fields are copied.
     """
@@ -74,8 +74,8 @@ def encode(message: Message, version: int) -> bytes:
 
 
 def encode_parts(message: Message, version: int) -> list[Any]:
-    """Encode a message as a list of bytes objects, with its record batches as separate, uncopied
-    items.
+    """Encode a message as a list of parts. Large record batches are separate parts and are not
+    copied.
     """
     parts: list[Any] = []
     encoder(type(message), version)(message, parts.append)

@@ -103,8 +103,9 @@ class DecoderCompiler:
         self._run.append((code, target))
 
     def _flush(self) -> None:
-        """Emit one unpack call for the collected fixed-size values, before a value of variable
-        size.
+        """Emit one unpack call that reads the fixed-size values collected so far.
+
+        This must happen before the generated code reads a value of variable size.
         """
         source, run = self._source, self._run
         if run:
@@ -298,7 +299,7 @@ class DecoderCompiler:
             source.add(f"{array}.append({element})")
 
     def _count(self, flexible: bool) -> str:
-        """Emit the code that reads the length of an array or byte string, which is negative for
+        """Emit the code that reads the length of an array or byte string. A negative length means
         null.
 
         Return the name of the variable that holds the length.

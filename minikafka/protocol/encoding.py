@@ -111,8 +111,8 @@ class EncoderCompiler:
         self._run.append((code, expression))
 
     def _packed(self, more: str = "", expression: str = "") -> str:
-        """Return an expression that packs the collected values, optionally followed by one more
-        value.
+        """Return an expression that packs the fixed-size values collected so far, and optionally
+        one more value.
         """
         run = [*self._run, (more, expression)] if more else self._run
         codes = "".join([code for code, _ in run])
@@ -125,8 +125,9 @@ class EncoderCompiler:
         return f"{name}({', '.join(values)})"
 
     def _flush(self) -> None:
-        """Emit one pack call for the collected fixed-size values, before a value of
-        variable size.
+        """Emit one pack call that writes the fixed-size values collected so far.
+
+        This must happen before the generated code writes a value of variable size.
         """
         if self._run:
             self._source.add(f"{self._out}.append({self._packed()})")
@@ -343,8 +344,8 @@ class EncoderCompiler:
         return content
 
     def _length(self, length: str, flexible: bool) -> None:
-        """Emit the code that writes the collected values followed by a length, which is -1 for
-        null.
+        """Emit the code that writes the pending fixed-size values and then a length. A length of -1
+        means null.
         """
         if flexible:
             self._prefix(f"{length} + 1", f"put_uvarint({length} + 1)", f"{length} < 127")
@@ -353,9 +354,10 @@ class EncoderCompiler:
             self._flush()
 
     def _prefix(self, length: str, long: str, fits: str) -> None:
-        """Emit the code that writes the collected values followed by a compact length.
+        """Emit the code that writes the pending fixed-size values and then a compact (varint)
+        length.
 
-        A length that fits into one byte is written by the same pack call.
+        A length that fits into one byte is written by the same pack call as those values.
         """
         out = self._out
         run = f"{out}.append({self._packed()}); " if self._run else ""

@@ -33,8 +33,8 @@ class UnencodableMessage(ProtocolError):
 
 
 class UnsupportedVersion(ProtocolError):
-    """The message has no such version, or the version lacks a field that is set and cannot be
-    dropped.
+    """The requested version of a message does not exist, or that version lacks a field that is set
+    and is not ignorable.
     """
 
 
@@ -252,8 +252,9 @@ class KafkaError(Exception):
 
 
 def error_code(code: int) -> ErrorCode:
-    """Convert a numeric code to an `ErrorCode`. As in clients, an unknown code is
-    UNKNOWN_SERVER_ERROR.
+    """Convert a numeric code to an `ErrorCode`.
+
+    An unknown code becomes UNKNOWN_SERVER_ERROR, as it does in Kafka's clients.
     """
     try:
         return ErrorCode(code)

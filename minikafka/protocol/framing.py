@@ -18,12 +18,12 @@ _header_1 = Layout(">ix")  # The pad byte is an empty section of tagged fields.
 
 
 def split_request(frame: Buffer) -> tuple[RequestHeader, int]:
-    """Decode the header of a request frame without its size, and return it with the body's
-    position.
+    """Decode the header of a request, and return the header and the position at which the body
+    starts.
 
-    The header's format depends on the API, so an unknown API key raises UnsupportedVersion. An
-    unknown version of a known API is accepted, because the broker must answer ApiVersions requests
-    of any version.
+    `frame` must not include the size prefix. The header's format depends on the API, so an unknown
+    API key raises UnsupportedVersion. An unknown version of a known API is accepted, because the
+    broker must answer ApiVersions requests of any version.
     """
     try:
         key, version = _key_and_version.unpack_from(frame)

@@ -146,8 +146,9 @@ def skip_tags(buffer: Buffer, position: int, first: int) -> int:
 def keep_tags(
     buffer: Buffer, position: int, first: int
 ) -> tuple[tuple[tuple[int, bytes], ...], int]:
-    """Read a section of unknown tagged fields, and return (tag, bytes) pairs and the
-    next position.
+    """Read a section of tagged fields that are not in the schema.
+
+    Return the fields as (tag, bytes) pairs, and the position after the section.
     """
     count, position = uvarint(buffer, position, first)
     tags: list[tuple[int, bytes]] = []
@@ -196,9 +197,9 @@ class ArrayWriters(dict[int, Callable[..., bytes]]):
 
 
 def long_string_prefix(length: int, field: str) -> bytes:
-    """Encode the compact length of a string of more than 126 bytes.
+    """Encode the compact length prefix for a string of more than 126 bytes.
 
-    `length` is the size plus one.
+    `length` is the string's size in bytes plus one.
     """
     if length > MAX_STRING_BYTES + 1:
         raise too_long_text(field, length - 1)
@@ -208,8 +209,10 @@ def long_string_prefix(length: int, field: str) -> bytes:
 def write_tags(
     out: list[bytes], known: list[tuple[int, bytes]], unknown: Sequence[tuple[int, bytes]] = ()
 ) -> None:
-    """Append a section of tagged fields: the `known` non-default fields and any preserved unknown
-    ones.
+    """Append a section of tagged fields to the output.
+
+    The section contains the `known` fields, whose values differ from their defaults, and any
+    unknown fields that were kept when the message was decoded.
     """
     if unknown:
         known = sorted((*known, *unknown))

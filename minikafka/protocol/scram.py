@@ -13,8 +13,10 @@ MAX_ITERATIONS: Final = 16384
 
 
 class ScramMechanism(NamedTuple):
-    """A SCRAM mechanism. SaslHandshake uses its `name`, and credential requests and records its
-    `number`.
+    """A SCRAM mechanism.
+
+    SaslHandshake identifies the mechanism by `name`. Requests and metadata records for credentials
+    identify it by `number`.
     """
 
     name: str
@@ -26,7 +28,9 @@ class ScramMechanism(NamedTuple):
         return hashlib.pbkdf2_hmac(self.hash_name, password, salt, iterations)
 
     def client_key(self, salted_password: bytes) -> bytes:
-        """Derive the client key, which a client proves that it knows during authentication."""
+        """Derive the SCRAM client key. During authentication, the client proves that it knows this
+        key.
+        """
         return self.signature(salted_password, b"Client Key")
 
     def stored_key(self, client_key: bytes) -> bytes:
@@ -36,7 +40,9 @@ class ScramMechanism(NamedTuple):
         return hashlib.new(self.hash_name, client_key).digest()
 
     def server_key(self, salted_password: bytes) -> bytes:
-        """Derive the server key, which a server proves that it knows during authentication."""
+        """Derive the SCRAM server key. During authentication, the server proves that it knows this
+        key.
+        """
         return self.signature(salted_password, b"Server Key")
 
     def signature(self, key: bytes, message: bytes) -> bytes:
@@ -44,8 +50,9 @@ class ScramMechanism(NamedTuple):
         return hmac.digest(key, message, self.hash_name)
 
     def masked(self, value: bytes, stored_key: bytes, transcript: bytes) -> bytes:
-        """XOR `value` with the client signature, which turns a client key into a proof and back.
+        """XOR `value` with the client signature.
 
+        This operation turns a client key into a client proof, and a client proof back into the key.
         Raises ValueError if `value` does not have the length of the signature.
         """
         mask = self.signature(stored_key, transcript)

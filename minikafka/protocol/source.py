@@ -57,8 +57,8 @@ class Source:
         return f"{prefix}{self._count}"
 
     def constant(self, prefix: str, value: Any) -> str:
-        """Make `value` available to the generated function, and return the name under
-        which it is.
+        """Make `value` available to the generated function as a global variable, and return the
+        variable's name.
         """
         name = self.fresh(prefix)
         self.names[name] = value
@@ -89,8 +89,8 @@ class Source:
 
 
 def fields_in_version(struct: type, version: int) -> tuple[list[Field], list[Field], list[Field]]:
-    """Split a struct's fields for a version into ordinary, tagged (sorted by tag) and absent
-    fields.
+    """Split a struct's fields into three groups: the ordinary fields of a version, its tagged
+    fields (sorted by tag), and the fields that the version lacks.
     """
     ordinary, tagged, absent = [], [], []
     for field in fields_of(struct):
@@ -105,8 +105,9 @@ def fields_in_version(struct: type, version: int) -> tuple[list[Field], list[Fie
 
 
 def min_struct_bytes(struct: type, version: int, flexible: bool) -> int:
-    """Return the minimum encoded size of a struct, which the decoder uses to reject impossible
-    counts.
+    """Return the minimum encoded size of a struct.
+
+    The decoder uses this size to reject an array whose declared length cannot fit into the buffer.
     """
     ordinary, _, _ = fields_in_version(struct, version)
     total = 1 if flexible else 0

@@ -104,8 +104,8 @@ def null_since(version: int) -> None:
 
 
 def named(wire_name: str) -> None:
-    """Set the field's name in Kafka's schema, if that is not the camel case form of the Python
-    name.
+    """Set the name that the field has in Kafka's schema. Use this marker if that name is not the
+    camel case form of the Python name.
     """
 
 
@@ -119,8 +119,9 @@ never_flexible: Final = "never_flexible"
 
 
 class _StructType(type):
-    """The metaclass that turns annotated fields into slots, without creating the class a second
-    time.
+    """The metaclass that turns a struct's annotated fields into slots.
+
+    Unlike `dataclass(slots=True)`, it does not have to create the class twice.
     """
 
     def __new__(
@@ -225,15 +226,17 @@ def _compile_init(cls: type[Struct]) -> Any:
 
 
 class EncodedArray(list[Any]):
-    """An array of structs in which some elements are already bytes from
-    `compile_element_encoder`.
+    """An array of structs in which some elements have already been encoded as bytes.
+
+    `compile_element_encoder` provides the function that encodes a single element.
     """
 
     __slots__ = ()
 
     def unencoded(self, out: list[bytes]) -> Iterator[Any]:
-        """Walk through the array in order, appending encoded elements to `out` and yielding the
-        others.
+        """Yield the elements that still have to be encoded, in order.
+
+        Elements that are already bytes are appended to `out` when the iteration reaches them.
         """
         for item in self:
             if type(item) is bytes:

@@ -139,8 +139,9 @@ def _same(what: str, expected: Any, actual: Any) -> str | None:
 
 
 def first_difference(expected: Any, actual: Any, path: str) -> str | None:
-    """Describe where two JSON values first differ, or return None. Unlike with ==, True differs
-    from 1.
+    """Describe where two JSON values first differ, or return None if they are equal.
+
+    Unlike `==`, this comparison treats True and 1 as different values.
     """
     if isinstance(actual, float) and not isinstance(expected, bool):
         same = expected == actual or (math.isnan(actual) and str(expected).lower() == "nan")

@@ -22,7 +22,11 @@ from minikafka.testing.timing import Duration, expect
 
 
 class Outage(NamedTuple):
-    """The effect of a fault that pauses a node's process (`is_pause`) or keeps the process down."""
+    """The effect of a fault that takes a node out of service.
+
+    If `is_pause` is true, the node's process is paused. Otherwise the process does not run until
+    the fault ends.
+    """
 
     node: int
     is_pause: bool = False
@@ -155,8 +159,10 @@ class ActiveFaults:
     def begin(
         self, text: str, *effects: Effect, first: Callable[[], object] | None = None
     ) -> Fault:
-        """Start a fault: log `text` as an event, call `first`, and apply the effects
-        to the nodes.
+        """Start a fault and return it.
+
+        This method logs `text` as an event, calls the optional callback `first`, and then applies
+        `effects` to the nodes.
         """
         with self._lock:
             if any(map(_impairs_nodes, effects)) and not self.impairs_nodes:
@@ -171,7 +177,7 @@ class ActiveFaults:
             return fault
 
     def end_outages(self, node: int) -> bool:
-        """End the faults that keep `node` down, and return whether there were any."""
+        """End the faults that keep `node` down, and return whether there were any such faults."""
         found = [fault for fault in self._faults if Outage(node) in fault.effects]
         for fault in found:
             fault.end()

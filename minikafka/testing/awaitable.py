@@ -47,8 +47,8 @@ async def in_thread(call: Callable[[], T]) -> T:
 
 
 def is_abandoned() -> bool:
-    """Return whether the current code runs under `in_thread` and the awaiting task
-    was cancelled.
+    """Return whether the current code was started by `in_thread` for a task that has since been
+    cancelled.
     """
     abandoned = _ABANDONED.get(None)
     return abandoned is not None and abandoned.is_set()

@@ -23,7 +23,8 @@ from minikafka.testing.timing import monotonic_s
 T = TypeVar("T")
 
 _AHEAD_MAX_NS: Final = 3500 * 10**9
-"""The limit for future timestamps, just below the default of `log.message.timestamp.after.max.ms`.
+"""How far a record's timestamp may be ahead of real time. This is just below the default of
+`log.message.timestamp.after.max.ms`.
 """
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 

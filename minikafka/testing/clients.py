@@ -34,7 +34,8 @@ Client = TypeVar("Client")
 _READS: Final = ("__aiter__", "records", "batches", "next_batch")
 """The consumer methods that wait indefinitely unless they are called with `timeout_ms`."""
 _RETRY_S: Final = 15
-"""Extra time for one retry. An unanswered request fails only after the test kit's default timeout.
+"""The time that a client gets for one retry, in addition to the test kit's default timeout. A
+request that gets no response uses up that whole timeout before it fails.
 """
 __tracebackhide__ = True  # Hides these frames in pytest's tracebacks.
 
@@ -50,8 +51,8 @@ class ClientProxy:
     """
 
     read_timeout: Duration | None = None
-    """How long a consumer's read waits if it has no `timeout_ms`. None selects the test kit's
-    timeout.
+    """How long a read from this consumer waits if the call has no `timeout_ms`. None selects the
+    test kit's timeout.
     """
 
     def __init__(self, target: Any, loop: ClientLoop, reader: ClientProxy | None = None) -> None:
@@ -144,7 +145,11 @@ class _Pending:
 
 
 async def _read(begin: Callable[[], Awaitable[Any]], reader: ClientProxy | None) -> Any:
-    """Await `begin()`. If `reader` is given, raise WaitTimeout when its `read_timeout` expires."""
+    """Await `begin()` and return its result.
+
+    If `reader`, the proxy of a consumer, is given, raise WaitTimeout when `reader.read_timeout`
+    expires.
+    """
     if reader is None:
         return await begin()
     limit_s = timeout_s(reader.read_timeout)

@@ -610,10 +610,10 @@ def _links(nodes: Nodes, node: int | None, which: Connections, **effect: Any) ->
 
 
 def _check(which: Connections | Requests, kind: type) -> None:
-    """Validate the selectors of a fault.
+    """Validate the keyword arguments that select the connections or requests of a fault.
 
-    Otherwise a misspelled selector would widen the fault, and a value of the wrong type would match
-    nothing.
+    Without this check, a misspelled keyword would make the fault affect more than intended, and a
+    value of the wrong type would match nothing.
     """
     for name, value in which.items():
         if name not in kind.__annotations__:

@@ -74,9 +74,9 @@ class HttpApi(ThreadingTCPServer):
         }
 
     def answer(self, method: str, path: str, arguments: dict[str, Any]) -> object:
-        """Route a request to the cluster and return the result.
+        """Call the `Cluster` method that an HTTP request asks for, and return the method's result.
 
-        The cluster's exceptions propagate.
+        Exceptions from that method are not caught here.
         """
         match method, path.strip("/").split("/"):
             case "GET", [""]:
@@ -166,8 +166,8 @@ class _Handler(BaseHTTPRequestHandler):
     def _refuse_web_pages(self) -> None:
         """Reject requests that a web page sent through a browser.
 
-        Browsers mark such requests with Origin or Sec-Fetch-Site. After DNS rebinding, the Host
-        header names the page's host.
+        Browsers add an Origin or Sec-Fetch-Site header to such requests. A page that uses DNS
+        rebinding is recognized by the Host header, which contains the page's own host name.
         """
         host = self.headers.get("Host", "").partition(":")[0].lower()
         site = self.headers.get("Sec-Fetch-Site", "none")
@@ -182,7 +182,7 @@ def _find(known: dict[str, T], number: object, what: str) -> T:
 
 
 def _plain(value: Any) -> object:
-    """Convert a result of the cluster to values that can be serialized as JSON."""
+    """Convert the return value of a `Cluster` method to values that can be serialized as JSON."""
     if isinstance(value, bytes):
         return {"text": value.decode(errors="replace"), "base64": b64encode(value).decode()}
     if hasattr(value, "_asdict"):

@@ -57,7 +57,9 @@ class Group(NamedTuple):
 
 
 class _Queue(NamedTuple):
-    """The topics that a share group has read or subscribes to, and its stored progress in them."""
+    """The topics that a share group has read or subscribes to, and the group's stored progress in
+    those topics.
+    """
 
     topics: Sequence[str]
     progress: dict[TopicPartition, QueueProgress]
@@ -66,7 +68,7 @@ class _Queue(NamedTuple):
 class Inspector:
     """Queries the nodes for the state of the cluster.
 
-    Methods raise NotReadyError while the node that has the answer is unavailable.
+    A method raises NotReadyError if the node that it must query is unavailable.
     """
 
     def __init__(self, nodes: Nodes) -> None:
@@ -88,7 +90,8 @@ class Inspector:
     def coordinator_partition(
         self, group: str | None, transactional_id: str | None = None
     ) -> TopicPartition:
-        """Return the internal partition whose leader coordinates a group or transactional id.
+        """Return the partition of an internal topic whose leader is the coordinator of a group or
+        transactional id.
 
         The internal topic is created if it does not exist.
         """
@@ -108,7 +111,7 @@ class Inspector:
         return self._nodes.view().leader(*partition)
 
     def records(self, topic: str, partition: int | None, *, committed: bool) -> list[Record]:
-        """Return the records, ordered by partition and offset.
+        """Return the records of a topic, ordered by partition and offset.
 
         Raises ValueError for an unknown topic or partition.
         """
@@ -211,9 +214,11 @@ class Inspector:
 def _first_unfinished(
     progress: QueueProgress, offset: int | None, next_record: Callable[[int], int | None]
 ) -> tuple[int | None, str]:
-    """Find the first record at or after `offset` that is neither accepted nor archived.
+    """Find the first record at or after `offset` that a share group has neither accepted nor
+    archived.
 
-    Return its offset, or None, and a remark about earlier deliveries for the timeout message.
+    Return a pair. The first item is the record's offset, or None if there is no such record. The
+    second is a remark about earlier deliveries of the record, for use in a timeout message.
     """
     for first, last, is_finished, delivery_count in progress.batches:
         if offset is not None and first <= offset <= last:

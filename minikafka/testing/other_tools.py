@@ -50,7 +50,9 @@ def without_gevent(module: str, name: str) -> Any:
 
 
 def start_thread_beside_gevent(work: Callable[[], None]) -> None:
-    """Call `work` in a real operating system thread, and then destroy that thread's gevent hub."""
+    """Call `work` in a real operating system thread, even under gevent. When `work` returns,
+    destroy that thread's gevent hub.
+    """
 
     def run() -> None:
         try:

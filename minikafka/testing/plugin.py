@@ -62,15 +62,16 @@ _TEST_WITH_FIXTURE = (
 _BEGAN_S: Any = object()
 _FILES_READ: Any = object()
 _FILES_READ_MAX = 16
-"""The most test files to scan for fixtures. Scanning slows down runs without brokers, and a larger
-suite gains little from an early start.
+"""The maximum number of test files to scan for kafka fixtures. Scanning slows down runs that need
+no broker, and a larger suite gains little from starting the fork server early.
 """
 
 
 class _PlainImports:
     """An import finder that stops pytest from rewriting the assertions of the broker and the SDK.
 
-    pytest rewrites every package that contains a plugin. Recompiling these two would take seconds.
+    pytest rewrites every package that contains a plugin. Recompiling the broker and the SDK for
+    that purpose would take seconds.
     """
 
     @staticmethod
@@ -80,8 +81,10 @@ class _PlainImports:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Register each option as a command-line flag and, except for `--minikafka-log`,
-    as an ini key.
+    """Register the plugin's options with pytest.
+
+    Every option is a command-line flag. Every option except `--minikafka-log` can also be set in
+    the ini file.
     """
     group = parser.getgroup("minikafka", "minikafka (the Kafka cluster for the tests)")
     # pytest 9 rejects a TOML number for a string option, and the type "int" exists only since 8.4.
@@ -124,7 +127,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _configure_run(config: pytest.Config, flags: Namespace) -> None:
-    """Parse the options once, and start the cluster if tests can reach it without a fixture."""
+    """Parse the plugin's options, unless that has already happened.
+
+    Start the cluster immediately if tests can reach it without a fixture, through an environment
+    variable or a fixed port.
+    """
     if _RUN in _stash(config) or flags.help or flags.version:
         return
     try:
@@ -218,10 +225,11 @@ def _all_will_run(config: pytest.Config) -> bool:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """After fixture setup, check that the test and its wider-scoped fixtures use the same cluster.
+    """After fixture setup, check that the test and its class, module and session fixtures use the
+    same cluster.
 
-    This hook is here because `SessionCheck` is registered by a fixture, too late to receive this
-    call.
+    `SessionCheck` cannot implement this hook itself. A fixture registers that plugin, which is too
+    late for it to receive this call.
     """
     check: Any = item.config.pluginmanager.get_plugin(_SESSION_CHECK)
     if check is not None:
@@ -230,9 +238,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> None:
-    """Record when the test starts.
+    """Record when the test starts, so that a failure report can leave out earlier events.
 
-    If `timing` is not imported yet, no cluster has earlier events.
+    If the module `timing` has not been imported yet, no cluster has been started, so there are no
+    earlier events.
     """
     if timing := sys.modules.get("minikafka.testing.timing"):
         _stash(item)[_BEGAN_S] = timing.monotonic_s()
@@ -252,7 +261,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """List the clients that tests left connected, each with the first test that did so."""
+    """List the clients that tests left connected. For each client, name the first test that left it
+    connected.
+    """
     tests: dict[str, str] = {}
     for report in terminalreporter.stats.get("", ()):
         for client in getattr(report, "kafka_clients_left_open", ()):
@@ -348,10 +359,11 @@ def kafka_cluster(_minikafka_three: None, _minikafka: Cluster) -> Cluster:
 
 @pytest.fixture(scope="session")
 def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> Cluster:
-    """Provide the run's `Cluster` to fixtures with class, module or session scope.
+    """Provide the `Cluster` of the whole pytest run to fixtures with class, module or session
+    scope.
 
-    The state that those fixtures set up is kept: each test starts from it, and their clients stay
-    connected.
+    The state that those fixtures set up is kept, and each test starts from that state. Clients that
+    those fixtures open stay connected.
     """
     from minikafka.testing.pytest_run.choice import SessionCheck
 
@@ -361,9 +373,7 @@ def kafka_session(_minikafka_pool: ClusterPool, pytestconfig: pytest.Config) -> 
 
 @pytest.fixture
 def kafka_topic(_minikafka: Cluster, _minikafka_pool: ClusterPool) -> str:
-    """Create a topic with default settings and return its name, which no earlier test's fixture
-    used.
-    """
+    """Create a topic with default settings and return its name. Each test gets a different name."""
     return _minikafka.create_topic(f"topic{next(_minikafka_pool.topic_numbers)}")
 
 

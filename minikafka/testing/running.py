@@ -13,20 +13,23 @@ being garbage collected, which would stop its nodes.
 """
 
 EVENTS_OF_ERROR: Final = "_minikafka_events"
-"""The name of the attribute in which an exception carries the events of the clusters that it
-closed.
+"""The name of the exception attribute that holds the events of the clusters that were closed
+because of that exception.
 """
 
 
 def register_cluster(cluster: object, bootstrap: str, events: EventLog, until: ExitStack) -> None:
-    """Register a cluster until `until` closes, which keeps it alive and visible to
-    failure reports.
+    """Register a cluster as running until the exit stack `until` is closed.
+
+    A registered cluster is not garbage collected, and failure reports can find it.
     """
     RUNNING[events] = cluster, bootstrap
     until.callback(RUNNING.pop, events)
 
 
 def attach_events(events: EventLog, error: object) -> None:
-    """Attach a cluster's events to `error`, if an exception is about to close the cluster."""
+    """Attach a cluster's events to `error`, the exception that is leaving the cluster's `with`
+    block, if there is one.
+    """
     if isinstance(error, BaseException):
         vars(error).setdefault(EVENTS_OF_ERROR, []).append((RUNNING[events][1], events.read()))

@@ -147,10 +147,11 @@ class StateKeeper:
         logs: Mapping[TopicPartition, LogState],
         followed: Collection[str],
     ) -> list[str]:
-        """Restore the snapshot's topics, and return the names of those that were deleted or
-        replaced.
+        """Restore the snapshot's topics, and return the names of the topics that had to be deleted
+        or replaced.
 
-        Topics in `followed` that are not in the snapshot are emptied instead of deleted.
+        A topic that is not in the snapshot is normally deleted. If it is listed in `followed`, it
+        is emptied instead.
         """
         nodes, present = self._nodes, _layouts(view)
         emptied = [name for name in followed if name in present and name not in snapshot.topics]
@@ -181,8 +182,8 @@ class StateKeeper:
     ) -> None:
         """Restore the committed offsets of all groups and the progress of share groups.
 
-        A share group of a kept client that is not in the snapshot continues at the end of the
-        restored logs.
+        A client in `keep` may belong to a share group that is not in the snapshot. Such a group
+        continues reading at the end of the restored logs.
         """
         layouts = {**before, **snapshot.topics}
         progress: dict[QueuePartition, Any] = {

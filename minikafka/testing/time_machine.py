@@ -78,8 +78,9 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
 
 
 def _step_boundaries(by_ms: int) -> list[int]:
-    """Return the step boundaries of an advance in milliseconds: 0, 1 s, 4 s, 16 s, …,
-    and `by_ms`.
+    """Return the times in milliseconds at which the steps of a clock advance start and end.
+
+    The times are 0, 1 second, 4 seconds, 16 seconds and so on, and the last one is `by_ms`.
     """
     stops, next_ms = [0], _FIRST_STEP_MS
     while next_ms < by_ms:

@@ -46,8 +46,10 @@ def seconds(duration: Duration) -> float:
 
 
 def timeout_s(given: Duration | None) -> float:
-    """Return `given` in seconds, or the run's timeout if it is None. Raises ValueError if it is
-    invalid.
+    """Convert the duration `given` to seconds. If `given` is None, return the test kit's default
+    timeout.
+
+    Raises ValueError if the duration is invalid.
     """
     if given is not None:
         return seconds(given)
@@ -55,10 +57,11 @@ def timeout_s(given: Duration | None) -> float:
 
 
 def set_defaults(timeout: str, *, whole_log: bool) -> Callable[[], None]:
-    """Override the defaults from the environment with pytest's options, and return an undo
-    function.
+    """Apply pytest's options to the test kit's defaults, where they take precedence over
+    environment variables.
 
-    Raises ValueError if `timeout` is not a valid duration.
+    Return a function that restores the previous defaults. Raises ValueError if `timeout` is not a
+    valid duration.
     """
     undo = partial(vars(DEFAULTS).update, dict(vars(DEFAULTS)))
     if timeout:
@@ -73,8 +76,8 @@ def _parse_timeout(text: str) -> float:
 
 
 def node_timeout_s() -> float:
-    """Return how long the test kit waits for its own nodes: the run's timeout, but at least 30
-    seconds.
+    """Return how long the test kit waits for its own nodes. This is the test kit's default timeout,
+    but at least 30 seconds.
     """
     return max(DEFAULT_TIMEOUT_S, timeout_s(None))
 
@@ -109,7 +112,10 @@ def retry(attempt: Callable[[], T], limit_s: float | None = None) -> T:
 
 
 def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
-    """Retry `attempt` like `retry`, but raise WaitTimeout with the last error's text on timeout."""
+    """Call `attempt` until it stops raising NotReadyError, and return its result.
+
+    If the timeout expires first, raise WaitTimeout with the message of the last NotReadyError.
+    """
     __tracebackhide__ = True
     limit_s = timeout_s(timeout)
     try:
@@ -121,8 +127,8 @@ def expect(attempt: Callable[[], T], timeout: Duration | None) -> T:
 
 
 def keep_checking(check: Callable[[], None], duration_s: float) -> None:
-    """Call `check` repeatedly for `duration_s` seconds and once more at the end. Its exceptions
-    propagate.
+    """Call `check` repeatedly for `duration_s` seconds, and once more at the end. Exceptions from
+    `check` are not caught.
     """
     __tracebackhide__ = True
     deadline_s = monotonic_s() + duration_s

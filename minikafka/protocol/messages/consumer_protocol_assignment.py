@@ -1,7 +1,7 @@
 """The schema of the assignment that the leader of a classic consumer group sends to a member.
 
-SyncGroup carries it as bytes, prefixed with an int16 version. All versions have the same fields,
-and their numbers follow those of the subscription.
+SyncGroup carries the assignment as bytes, prefixed with an int16 version. All versions have the
+same fields. The version numbers match those of ConsumerProtocolSubscription.
 """
 
 from __future__ import annotations

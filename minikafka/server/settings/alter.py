@@ -125,7 +125,8 @@ def alter_group(
 def alter_client_metrics(
     current: Mapping[str, str], operations: Iterable[Alteration]
 ) -> dict[str, str]:
-    """Return a client metrics subscription's configs after `operations`, or raise SettingError.
+    """Return a client metrics subscription's configs after `operations`. Raises SettingError if the
+    result is invalid.
 
     APPEND and SUBTRACT are not supported for subscriptions.
     """
@@ -181,8 +182,9 @@ def _require_connections(broker: BrokerSettings) -> None:
 
 
 def require_dynamic(keys: Iterable[str], *, cluster_wide: bool) -> None:
-    """Raise SettingRequestError unless all `keys` can be changed at run time at the requested
-    level.
+    """Raise SettingRequestError unless all `keys` can be changed at run time.
+
+    If `cluster_wide` is true, each setting must also allow a change for all brokers at once.
     """
     fixed, per_listener, per_broker = [], [], []
     for key in keys:

@@ -103,8 +103,10 @@ class BrokerSettings(NodeSettings):
         return declared.default if text is None else declared.parse(text)
 
     def of_listener(self, name: str, key: str) -> Any:
-        """Return the value of `key` for one listener: `listener.name.NAME.KEY` if set, or else the
-        plain key.
+        """Return the value of the setting `key` for the listener `name`.
+
+        The value comes from `listener.name.NAME.KEY` if that is set, and otherwise from the setting
+        without a prefix.
         """
         text = self.originals.get(f"listener.name.{name.lower()}.{key}")
         declared = find_setting(key)
@@ -112,8 +114,10 @@ class BrokerSettings(NodeSettings):
         return self.value(key) if text is None else declared.parse(text)
 
     def without_effect(self) -> list[str]:
-        """Return the keys that have a non-default value but no effect, and that deserve a startup
-        warning.
+        """Return the names of the settings that should cause a startup warning because minikafka
+        ignores them.
+
+        These settings are declared with `relied_upon` and have a non-default value.
         """
         known = ((key, find_setting(key)) for key in self.originals)
         return [
@@ -157,10 +161,10 @@ _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # These addresses are only compare
 
 
 def find_setting(key: str) -> Setting[Any] | None:
-    """Return the declaration of a broker key, including accepted but unused keys, or None if
-    unknown.
+    """Return the declaration of a broker setting, or None if the setting is unknown.
 
-    Pass a key with a listener prefix through `unprefixed` first.
+    Settings that minikafka accepts but does not use are found too. If `key` has a listener prefix,
+    remove the prefix with `unprefixed` first.
     """
     declared = BrokerSettings.declarations.get(key)
     if declared is None:

@@ -40,8 +40,9 @@ class SettingRequestError(SettingError):
 
 
 class Setting(Generic[T]):
-    """The declaration of one configuration key. `setting()` creates it and describes its
-    attributes.
+    """The declaration of one configuration key.
+
+    The function `setting()` creates instances, and its docstring describes the attributes.
     """
 
     __slots__ = (
@@ -98,9 +99,9 @@ class Setting(Generic[T]):
         return f"Setting({self.key})"
 
     def parse(self, text: str) -> T:
-        """Parse and validate a string as a value of this key.
+        """Parse and validate a string as a value of this setting.
 
-        Raises SettingError if it is invalid.
+        Raises SettingError if the value is invalid.
         """
         try:
             if self.kind.config_type == LIST_TYPE:
@@ -228,8 +229,8 @@ def optional(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T | None]:
 
 
 def filled(key: str, *, kind: Kind[T], **rest: Any) -> Setting[T]:
-    """Declare a key whose value is computed from other keys if it is not set, so it
-    is never None.
+    """Declare a setting that has no fixed default. If it is not set, its value is computed from
+    other settings, so the value is never None.
     """
     return setting(key, cast(T, None), kind=kind, **rest)
 

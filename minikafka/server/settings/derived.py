@@ -47,9 +47,9 @@ def standalone(values: dict[str, str]) -> dict[str, str]:
 
 
 def with_node_and_broker_id(values: dict[str, str]) -> dict[str, str]:
-    """Copy `node.id` to its alias `broker.id` or the reverse.
+    """If only one of `node.id` and its alias `broker.id` is set, give the other the same value.
 
-    Raises SettingError if they differ.
+    Raises SettingError if both are set and their values differ.
     """
     node_id, broker_id = values.get("node.id"), values.get("broker.id")
     if node_id is None and broker_id is not None:

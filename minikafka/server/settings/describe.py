@@ -70,11 +70,11 @@ class _BrokerSources:
         )
 
     def chain(self, key: str) -> tuple[Synonym, ...]:
-        """Return the sources of `key` and its synonyms, starting at the first source that sets
-        `key` itself.
+        """Return the configured and default values of `key` and its synonyms, in order of
+        precedence.
 
-        As in Kafka, a key with a coarser unit such as `log.retention.hours` is therefore listed
-        only after the key itself.
+        As in Kafka, the list starts at the first entry for `key` itself. A synonym with a coarser
+        unit, such as `log.retention.hours`, therefore never comes first.
         """
         base = unprefixed(key)
         declared = find_setting(base)
@@ -127,9 +127,9 @@ def describe_new_topic(
 ) -> list[ConfigEntry]:
     """Describe a topic's configs for a CreateTopics response.
 
-    Unlike in `describe_topic`, the topic's own values are not normalized. Also, the static
-    configuration counts as the source if it sets the default in a coarser unit, such as
-    `log.retention.hours`.
+    There are two differences from `describe_topic`. The values that are set on the topic are not
+    normalized. Also, a default is attributed to the broker's static configuration even if that sets
+    it in a coarser unit, such as `log.retention.hours`.
     """
     entries = []
     for entry in describe_topic(overrides, broker, broker_dynamic, cluster_dynamic):
@@ -175,7 +175,9 @@ def describe_broker(
 def describe_cluster_defaults(
     cluster_dynamic: Mapping[str, str], keys: Collection[str] | None = None
 ) -> list[ConfigEntry]:
-    """Describe the default broker resource, which has only the cluster-wide dynamic configs."""
+    """Describe the dynamic configs that apply to all brokers, which DescribeConfigs calls the
+    default broker resource.
+    """
     return [
         _broker_entry(name, ((name, cluster_dynamic[name], Source.DYNAMIC_CLUSTER),))
         for name in _chosen(cluster_dynamic, keys)

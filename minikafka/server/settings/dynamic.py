@@ -45,8 +45,8 @@ def settings_in_effect(
 ) -> InEffect:
     """Apply the dynamic configs to `own`, the settings with which the node was started.
 
-    Invalid configs are ignored. The metadata can contain them because they were validated by
-    another node with a different configuration file.
+    Dynamic configs that are invalid on this node are ignored. The metadata can contain such
+    configs, because the node that validated them may have a different configuration file.
     """
     if not cluster_configs and not broker_configs:
         return InEffect(own, cluster_configs, broker_configs, ())
@@ -71,8 +71,9 @@ def settings_in_effect(
 
 
 def is_dynamic(key: str) -> bool:
-    """Return whether a key can be changed at run time. Unknown keys can, because a plugin might use
-    them.
+    """Return whether a setting can be changed at run time.
+
+    The result is True for an unknown setting, because in Kafka a plugin might use it.
     """
     declared = find_setting(unprefixed(key))
     return declared is None or (declared.dynamic is not None and key not in ONE_LISTENER)
@@ -99,7 +100,8 @@ _THREAD_COUNTS = (
 
 
 def check_thread_counts(before: BrokerSettings, after: BrokerSettings) -> None:
-    """Raise SettingRequestError if a thread count is more than halved or more than doubled.
+    """Raise SettingRequestError if a change sets a thread count to less than half or more than
+    double its current value.
 
     minikafka uses one event loop instead of thread pools, but scripts that change these settings
     should get the same errors as from Kafka.

@@ -27,7 +27,9 @@ class DeliveryConfig(NamedTuple):
     renew_acknowledge_enable: bool
     read_committed: bool
     auto_offset_reset: str
-    """Either `earliest`, `latest`, or `by_duration:` followed by an ISO 8601 duration."""
+    """Where the group starts reading: "earliest", "latest", or "by_duration:" followed by an ISO
+    8601 duration.
+    """
 
 
 class GroupConfigs:
@@ -45,10 +47,11 @@ class GroupConfigs:
         self._deliveries: dict[tuple[tuple[str, str], ...], DeliveryConfig] = {}
 
     def number(self, group_id: str, key: str) -> int:
-        """Return the value of a group's numeric config, which defaults to the broker's `group.KEY`.
+        """Return the value of a group's numeric config. The default is the broker setting of the
+        same name with the prefix `group.`.
 
-        The value is clamped to the broker's current limits, which may have changed since it was
-        set.
+        The value is clamped to the broker's current limits, because the limits may have changed
+        since the config was set.
         """
         broker = self._broker
         text = self._source.group_configs(group_id).get(key)

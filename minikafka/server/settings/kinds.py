@@ -113,7 +113,7 @@ def _to_scientific(plain: str) -> tuple[str, str]:
 def parse_list(text: str) -> tuple[str, ...]:
     """Split a comma-separated list, trim the elements and remove duplicates.
 
-    "" is the empty list.
+    An empty string gives an empty list.
     """
     word = text.strip()
     return tuple(dict.fromkeys(part.strip() for part in word.split(","))) if word else ()

@@ -44,17 +44,20 @@ ALONE: Final = {
 
 
 def voter_count(brokers: int) -> int:
-    """Return the number of controllers in a local cluster: three if there are enough nodes, or else
-    one.
+    """Return the number of controllers in a local cluster: three if it has at least three nodes,
+    and otherwise one.
 
-    Two voters would tolerate no failure, and would fail more often than one.
+    A quorum of two voters cannot tolerate a failure either, and it would be unavailable more often
+    than a single voter.
     """
     return 3 if brokers >= 3 else 1
 
 
 def replicated(brokers: int) -> dict[str, str]:
-    """Return the replication settings of a local cluster: up to three replicas, of which one may
-    fail.
+    """Return the replication settings of a local cluster.
+
+    Each partition gets up to three replicas. If it has more than one, writes still succeed after
+    one replica fails.
     """
     replicas, in_sync = str(min(brokers, 3)), "2" if brokers >= 3 else "1"
     return {

@@ -107,8 +107,8 @@ def offset_reset_duration_ms(word: str) -> int:
 def group_settings() -> dict[str, Setting[Any]]:
     """Return the declarations of the group configs by key.
 
-    Each declaration's `synonyms` names the broker key that supplies the default, or the key itself
-    if there is none.
+    Each declaration's `synonyms` names the broker setting that supplies the default. If there is no
+    such broker setting, `synonyms` names the group config itself.
     """
     declared = {declaration.key: declaration for declaration in read_table(_GROUP_TABLE)}
     declared["share.auto.offset.reset"].check = offset_reset_reason

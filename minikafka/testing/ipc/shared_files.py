@@ -42,8 +42,8 @@ class Event(NamedTuple):
 class EventLog:
     """One process's handle on the event log of the cluster in `directory`.
 
-    `start_log` holds the lines that the brokers logged during startup. `clear` does not remove them
-    from that list.
+    The list `start_log` holds the lines that the brokers logged during startup. `clear` does not
+    change that list.
     """
 
     def __init__(self, directory: str, node: int | None = None) -> None:
@@ -82,7 +82,9 @@ class EventLog:
         return sorted(events, key=lambda event: event.time_s)
 
     def begin(self) -> None:
-        """Clear the log after the cluster has started, but keep the brokers' log lines."""
+        """Clear the event log after the cluster has started, and keep the lines that the brokers
+        have logged so far in `start_log`.
+        """
         self.start_log = [each._replace(time_s=0.0) for each in self.read() if each.kind == "log"]
         self.clear()
         for each in self.start_log:

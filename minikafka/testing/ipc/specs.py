@@ -63,9 +63,9 @@ class DiskFault(NamedTuple):
 class RequestFault(NamedTuple):
     """A fault that affects matching client requests. A selector that is None matches every request.
 
-    `action` is "error", "delay", "drop", "disconnect" or "observe". The nodes count matches in the
-    file `counter`. They let the first `skip` matches through and apply the action to the next
-    `limit`.
+    `action` is "error", "delay", "drop", "disconnect" or "observe". The nodes count the matching
+    requests in the file `counter`. They let the first `skip` requests through, and apply the action
+    to the next `limit` requests.
     """
 
     counter: str
@@ -97,8 +97,9 @@ class Rewind(NamedTuple):
 
 
 class LogState(NamedTuple):
-    """A fingerprint of a log. Equal fingerprints mean equal content, because leader epochs are
-    never reused.
+    """A fingerprint of a partition's log.
+
+    Two logs with equal fingerprints have the same content, because leader epochs are never reused.
     """
 
     start_offset: int
@@ -152,7 +153,7 @@ class Member(NamedTuple):
 
     @property
     def names(self) -> list[str]:
-        """The ids that identify this member in `faults.expel` and `advance`: member, client and
-        instance id.
+        """The member id, client id and group instance id. `faults.expel` and `advance` accept any
+        of them to identify this member.
         """
         return [name for name in (self.member_id, self.client_id, self.instance_id) if name]

@@ -8,7 +8,10 @@ from minikafka.protocol.apis import ApiKey
 
 
 class TopicFields(NamedTuple):
-    """The field names for one API. `partitions` is empty if the API lists only topics."""
+    """The names of the fields in which one API lists topics and partitions.
+
+    `partitions` is empty if the API lists only topics.
+    """
 
     topics: str = "topics"
     name: str = "name"

@@ -31,7 +31,8 @@ from minikafka.testing.node.request_faults import RequestFaults
 from minikafka.testing.node.security import ClientListener, SecurityMetadata
 
 _WAIT_S: Final = 0.25
-"""The longest time that a command waits. Commands run one at a time, so the caller retries instead.
+"""The longest time that a command waits. A node runs one command at a time, so a longer wait would
+block other commands. The caller retries instead.
 """
 
 
@@ -66,7 +67,8 @@ class Agent:
         self._start_error: Exception | None = None
 
     def command(self, name: str) -> Callable[..., Any]:
-        """Return the method for a command name of the form `part.method`.
+        """Return the method that implements a command. The command's name has the form
+        `component.method`.
 
         Raises NotReadyError if the component does not exist yet because the broker is still
         starting.
@@ -78,7 +80,7 @@ class Agent:
         return found
 
     async def run(self) -> None:
-        """Start the broker and run until it fails, then raise its error."""
+        """Start the broker and wait. If the broker fails, raise the error that made it fail."""
         try:
             await self._start()
         except ValueError as error:
@@ -175,8 +177,8 @@ class Agent:
         return quorum.leader_epoch if quorum is not None and quorum.is_leader else -1
 
     async def apply(self, offset: int) -> bool:
-        """Wait briefly for the node to apply the metadata up to `offset`, and return whether it
-        has.
+        """Wait briefly until the node has applied the metadata up to `offset`. Return False if the
+        wait times out.
         """
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_S):
@@ -188,8 +190,8 @@ class Agent:
     def set_first_leader_epoch(self, epoch: int) -> None:
         """Set the initial leader epoch of new partitions.
 
-        Clients ignore metadata with an older epoch than they have seen, so a recreated topic must
-        not start at 0.
+        A client ignores metadata whose leader epoch is lower than one that it has already seen. The
+        partitions of a recreated topic must therefore not start at epoch 0.
         """
         self._first_leader_epoch = epoch
         if self._is_serving and self._broker.controller is not None:
@@ -204,8 +206,8 @@ class Agent:
         return partition_for(key, count)
 
     def participants(self) -> list[str]:
-        """Return all ids of group members and transactional producers that `step` accepts in
-        `silent`.
+        """Return all ids of group members and transactional producers that are valid in the
+        `silent` argument of `step`.
         """
         return [*self._groups.names(), *self._transactions.names()] if self._is_serving else []
 
@@ -219,10 +221,11 @@ class Agent:
     async def step(
         self, offset_ms: int, by_ms: int, locks_by_ms: int, silent: Collection[str]
     ) -> None:
-        """Move the clock forward by `by_ms`, to `offset_ms`, and run everything that has become
-        due.
+        """Move the node's clock forward by `by_ms`, and run the timers and periodic tasks that have
+        become due.
 
-        The record locks of share groups age by `locks_by_ms` instead of `by_ms`.
+        Afterwards the clock is `offset_ms` ahead of real time. The record locks of share groups age
+        by `locks_by_ms` instead of `by_ms`.
         """
         if self._is_serving and offset_ms != self._clock.wall.offset_ms:
             self._groups.require_loaded()

@@ -1,5 +1,7 @@
-"""Copies the broker's log to the event log: warnings and closed connections, or optionally every
-line.
+"""Copies the broker's log messages to the cluster's event log.
+
+By default, only warnings, errors, and messages about client connections and share groups are
+copied.
 """
 
 from __future__ import annotations
@@ -17,8 +19,8 @@ _LOG: Final = logging.getLogger("minikafka.broker")
 _CONNECTION_LOGGERS: Final = ("minikafka.network", "minikafka.security")
 _SHARE_LOGGER: Final = "minikafka.share"
 _PEER_PREFIX: Final = "%s:%d "
-"""The prefix of the network and security log formats whose first arguments are a peer's host and
-port.
+"""The prefix of those network and security log messages whose first two arguments are a peer's host
+and port.
 """
 
 
@@ -64,8 +66,8 @@ class BrokerLog(logging.Handler):
         return super().format(shown)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Add an event if the record concerns a client connection or a share group, or meets the
-        log level.
+        """Add a log message to the event log if it concerns a client connection or a share group,
+        or if its level is at least the configured log level.
         """
         relay = None
         if record.name.startswith(_CONNECTION_LOGGERS) and str(record.msg).startswith(_PEER_PREFIX):

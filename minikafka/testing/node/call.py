@@ -1,5 +1,5 @@
-"""A client request as it passes through the interceptor, with the changes to make to
-its response.
+"""Represents a client request that passes through the interceptor, together with the changes that
+filters want to make to its response.
 """
 
 from __future__ import annotations

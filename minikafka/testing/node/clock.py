@@ -28,7 +28,7 @@ _Position = tuple[UUID, int, int]
 
 
 class MovableClock(AgeClock):
-    """An age clock that moves the node's wall clock along with it.
+    """A clock for measuring the age of data, which also moves the node's wall clock when it jumps.
 
     `replicas` is set once the broker has created its replica manager.
 
@@ -49,9 +49,11 @@ class MovableClock(AgeClock):
         self._first_written_ms: dict[Segment, int] = {}
 
     def set_history(self, history: Sequence[tuple[int, int]]) -> None:
-        """Set the history of the cluster's clock offsets, and move this clock to the latest offset.
+        """Store the history of how far the cluster's clock has been ahead of real time, and move
+        this clock to the latest entry.
 
-        Each entry is (real time at which the offset took effect, offset), both in milliseconds.
+        Each entry is a pair in milliseconds: the real time at which the clock was moved, and the
+        clock's new offset from real time.
         """
         offset_ms = history[-1][1] if history else 0
         missed_ms = offset_ms - self.wall.offset_ms
@@ -64,8 +66,8 @@ class MovableClock(AgeClock):
             self.jump(missed_ms)
 
     async def step(self, offset_ms: int) -> None:
-        """Move the clock to `offset_ms`, run every periodic task once, and wait for those tasks to
-        finish.
+        """Set the clock to `offset_ms` ahead of real time, run every periodic task once, and wait
+        for those tasks to finish.
         """
         by_ms = offset_ms - self.wall.offset_ms
         self._date_segments()
@@ -116,8 +118,9 @@ class MovableClock(AgeClock):
         self._last_written_ms, self._first_written_ms = last, first
 
     def _written_ms(self, segment: Segment) -> int:
-        """Return the node's time at the segment's last append, or -1 if that was before any
-        advance.
+        """Return the time that the node's clock showed at the last append to a segment.
+
+        Return -1 if that append happened before the clock was first moved.
         """
         real_ms = _modified_ms(segment)
         offsets = [offset_ms for since_ms, offset_ms in self._history if since_ms < real_ms]
@@ -148,11 +151,11 @@ def _modified_ms(segment: Segment) -> int:
 
 
 def _date_producers(log: PartitionLog, from_offset: int, written_ms: int) -> None:
-    """Raise the last timestamp of each producer that wrote at or after `from_offset` to
-    `written_ms`.
+    """Set the last-write timestamp of each producer that wrote at or after `from_offset` to at
+    least `written_ms`.
 
-    Producer state expires based on that timestamp, and the retries of an expired producer would
-    create duplicates.
+    A producer's state expires based on that timestamp. If the state expired too early, the
+    producer's retries would create duplicates.
     """
     for producer in log.producers.entries.values():
         if producer.last_offset >= from_offset:

@@ -1,6 +1,6 @@
 """Test kit commands for the groups and transactions that a node coordinates.
 
-Like the changes that requests make, these changes are appended to the coordinator's log, so they
+The commands append their changes to the coordinator's log, as client requests do, so the changes
 survive a failover. The operations on a single shard are in `group_shard` and `transaction_shard`.
 """
 
@@ -68,8 +68,10 @@ class ConnectionTracker:
                 del self._last_used[next(iter(self._last_used))]
 
     def client_id(self, name: str) -> str:
-        """Return the id of the client that last used this member or transactional id
-        here, or "".
+        """Return the id of the client that last used this member id or transactional id on this
+        node.
+
+        Return an empty string if no client has used it.
         """
         return self._last_used[name][0] if name in self._last_used else ""
 
@@ -96,7 +98,9 @@ class Groups:
         self._removed: deque[str] = deque(maxlen=_TRACKED_IDS_MAX)
 
     def filter(self, call: Call) -> None:
-        """Arrange for the group's new state to be logged as an event after a membership request."""
+        """If the request can change a group's membership, arrange for the group's state to be added
+        to the event log afterwards.
+        """
         if call.key in _MEMBERSHIP_APIS or call.key == ApiKey.LEAVE_GROUP:
             log = partial(self._log, call.request.group_id)
             call.observers.append(log)
@@ -107,7 +111,9 @@ class Groups:
             call.edits.append(_invite_to_rejoin)
 
     def describe(self, group: str) -> object:
-        """Return the fields of a `Group`, and the group's topics if it is a share group."""
+        """Describe a group. Return the field values for a `Group` object and, for a share group,
+        also the group's topics.
+        """
         shard = self._shard(group)
         fields = (*shard.state_of(group), shard.members(group), shard.committed(group))
         return fields, shard.queue_topics(group)
@@ -133,9 +139,9 @@ class Groups:
         self._shards()
 
     async def expel(self, group: str, name: str | None) -> None:
-        """Remove the members with the id `name`, or all members if it is None.
+        """Remove from a group the members whose member id, client id or instance id is `name`.
 
-        Raises ValueError if no member matches.
+        If `name` is None, remove all members. Raises ValueError if no member matches.
         """
         shard = self._shard(group)
         members = shard.members(group)
@@ -149,8 +155,10 @@ class Groups:
         await shard.commit()
 
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
-        """Shorten by `by_ms` the sessions of members that have disconnected or are listed in
-        `silent`.
+        """Let `by_ms` of the session timeout pass for each member that has disconnected or is
+        listed in `silent`.
+
+        Members whose session expires as a result are removed.
         """
         for shard, group, member in list(self._members()):
             is_silent = self._connections.is_disconnected(member.member_id) or set(
@@ -240,8 +248,8 @@ class Transactions:
     def pass_time(self, by_ms: int, silent: Collection[str]) -> None:
         """Prepare the transactions for a clock jump of `by_ms`.
 
-        Transactions of disconnected or `silent` producers are aborted if they would time out. All
-        other transactions are extended.
+        If a producer has disconnected or is listed in `silent`, its transaction is aborted if the
+        jump would make it time out. The timeouts of all other producers are postponed by `by_ms`.
         """
         for shard in self._shards():
             for name in shard.ids():
@@ -253,7 +261,8 @@ class Transactions:
                     self._events.add("time", f"the transaction of {name} has timed out")
 
     async def markers_written(self) -> bool:
-        """Wait until no transaction is waiting for its markers, and return whether that happened.
+        """Wait until the commit or abort markers of all ending transactions are written. Return
+        False if the wait times out.
 
         The wait is limited, because a fault may prevent the markers from being written.
         """
@@ -291,8 +300,8 @@ class Transactions:
 def _invite_to_rejoin(response: Any) -> None:
     """Replace GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID in a heartbeat response.
 
-    The test kit may delete a group along with its members. Clients treat the first error as fatal,
-    but rejoin after the second.
+    The test kit may delete a group along with its members. Clients treat GROUP_ID_NOT_FOUND as
+    fatal, but they rejoin the group after UNKNOWN_MEMBER_ID.
     """
     if response.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
         response.error_code, response.error_message = ErrorCode.UNKNOWN_MEMBER_ID, None

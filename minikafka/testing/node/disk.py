@@ -20,8 +20,8 @@ from minikafka.testing.timing import block
 class FaultyDisk(LocalDisk):
     """A local disk that applies the cluster's disk faults.
 
-    If `fsync` is false, nothing is flushed. That loses no data as long as only processes are
-    killed.
+    If `fsync` is false, nothing is flushed to disk. No data is lost that way when a process is
+    killed, because the operating system keeps running.
     """
 
     def __init__(self, node: int, *, fsync: bool) -> None:

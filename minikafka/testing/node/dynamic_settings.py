@@ -52,8 +52,8 @@ def restoring_records(
 ) -> Iterator[Message]:
     """Yield the metadata records that change `image` back to the `saved` settings.
 
-    The records assume that the topics in `removed` have been deleted along with their configs. The
-    topics in `unchanged` end up with the configs that they have in `image`.
+    The records assume that the topics in `removed` have already been deleted along with their
+    configs. The topics in `unchanged` keep the configs that they have in `image`.
     """
     present = saved_settings(image)
     configs, wanted = dict(present["configs"]), dict(saved["configs"])
@@ -96,8 +96,10 @@ def _flat(nested: Mapping[Any, Mapping[str, Any]]) -> dict[Any, Any]:
 
 
 def _changes(present: Mapping[Any, Any], wanted: Mapping[Any, Any]) -> list[tuple[Any, Any]]:
-    """Return (key, wanted value) for each key whose values differ. The value is None for a key to
-    remove.
+    """Compare the current values with the wanted ones, and return (key, wanted value) for each
+    difference.
+
+    The wanted value is None for a key that must be removed.
     """
     keys = {**present, **wanted}
     return [(key, wanted.get(key)) for key in keys if present.get(key) != wanted.get(key)]

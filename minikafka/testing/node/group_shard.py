@@ -123,8 +123,8 @@ class GroupShard(ShardWriter):
         self.write(decide)
 
     def shorten_session(self, group: str, member_id: str, by_ms: int) -> bool:
-        """Shorten a member's session by `by_ms`. If that expires it, remove the member and return
-        True.
+        """Shorten a member's session by `by_ms`. If the session expires as a result, remove the
+        member and return True.
         """
         key, timer = (SESSION, group, member_id), self._state.timer
         due_ms = timer.due(key)
@@ -168,8 +168,8 @@ class GroupShard(ShardWriter):
             self.write(lambda decision, now: decision.records.append(record))
 
     def _reads(self, group: ModernGroup[Any], member: ModernMember) -> tuple[TopicPartition, ...]:
-        """Return a member's partitions. For a streams group, these are the inputs of its active
-        tasks.
+        """Return the partitions that a member reads. In a streams group, these are the input
+        partitions of the member's active tasks.
         """
         held, image = set(member.assignment.held()), self._image
         if group.kind.name != "streams":

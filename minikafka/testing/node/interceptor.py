@@ -66,7 +66,9 @@ class RequestFilters:
         self._filters = (*filters, faults.filter)
 
     def intercept(self, api: Api, context: RequestContext, request: Any) -> None:
-        """Filter a request and pass what remains of it to `BrokerDispatcher.handle`."""
+        """Apply the filters to a request, and pass the part that they have not rejected to
+        `BrokerDispatcher.handle`.
+        """
         if context.listener not in CLIENT_LISTENERS:
             self._dispatcher.handle(api, context, request)
             return
@@ -132,8 +134,8 @@ class RequestFilters:
 
 
 class _Tap(Exchange):
-    """Wraps an exchange and passes its response to a callback as one bytes object instead of
-    sending it.
+    """Wraps a request's `Exchange`, so that the response goes to a callback as one bytes object
+    instead of being sent to the client.
     """
 
     def __init__(self, exchange: Exchange, answered: Callable[[bytes], None]) -> None:

@@ -42,8 +42,10 @@ _PRODUCER_APIS: Final = frozenset(
 
 
 class LeftOverClients:
-    """Remembers the ids of leftover clients, and records on each relay how its
-    connection is used.
+    """Remembers the ids of the clients that were still connected when the cluster was reset.
+
+    It also records on each connection's `Relay` whether the client uses that connection only to
+    produce.
     """
 
     def __init__(self, network: Network, events: EventLog) -> None:
@@ -56,10 +58,11 @@ class LeftOverClients:
         self._ids = ids
 
     def notice(self, call: Call, context: RequestContext) -> list[str]:
-        """Record a request, and return the topics that must be created before it is processed.
+        """Record how a request uses its connection, and return the topics that must be created
+        before the request is processed.
 
-        These are the missing topics that a leftover producer writes to, because the producer
-        assumes that they still exist.
+        A producer that stayed connected during a reset assumes that its topics still exist. If it
+        writes to a topic that the reset has deleted, that topic is returned.
         """
         relay = self._network.relay_at(context.exchange.connection.peer)
         if relay is None:

@@ -22,8 +22,9 @@ _CHUNK_BYTES: Final = 1 << 20
 
 
 class Logs:
-    """The commands for this node's logs. Reading a partition that it does not lead raises
-    KafkaError.
+    """The test kit commands for this node's partition logs.
+
+    Reading a partition that this node does not lead raises KafkaError.
     """
 
     def __init__(self, services: BrokerServices) -> None:
@@ -32,8 +33,8 @@ class Logs:
         services.replicas.on_started.append(self._fill)
 
     def read(self, topic: str, index: int, committed: bool) -> list[Record]:
-        """Return the records that a consumer would read, with `read_committed` if `committed` is
-        true.
+        """Return the records that a consumer would read. If `committed` is true, use the isolation
+        level `read_committed`.
         """
         return list(_records(self._leader(topic, index), 0, committed))
 

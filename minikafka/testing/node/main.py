@@ -1,5 +1,6 @@
-"""The entry point of a node process, which serves its control channel and exits when
-that closes.
+"""The entry point of a node process.
+
+The process runs the commands that arrive on its control channel, and exits when the channel closes.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ _YOUNG_OBJECTS: Final = 20_000
 
 
 def run_node(control: socket.socket, fields: Any, conditions: Mapping[str, Any]) -> None:
-    """Run the node that the `NodeSpec` tuple `fields` describes.
+    """Run a test node. `fields` is the node's `NodeSpec` as a plain tuple.
 
-    `conditions` maps commands to their arguments. These commands run before the broker starts.
+    `conditions` maps command names to their arguments. These commands run before the broker starts.
     """
     spec = NodeSpec(*fields)
     events = EventLog(spec.directory, spec.node_id)

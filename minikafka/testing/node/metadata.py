@@ -1,4 +1,7 @@
-"""Test kit commands that read and change the cluster metadata, and the events for its changes."""
+"""Test kit commands that read and change the cluster metadata.
+
+This module also adds metadata changes to the cluster's event log.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,9 @@ class Metadata:
         )
 
     def view(self) -> tuple[object, ...]:
-        """Return the fields of a `ClusterView`."""
+        """Return this node's view of the cluster metadata, as the field values for a
+        `ClusterView`.
+        """
         image = self._image
         return (
             image.offset,
@@ -111,8 +116,8 @@ class Metadata:
     ) -> int:
         """Create a topic. Raises ValueError if the controller rejects it.
 
-        If `replace` is true, an existing topic of that name is kept if it matches the arguments,
-        and is deleted first if it does not.
+        `replace` applies when a topic of that name already exists. If `replace` is true, a topic
+        that matches the arguments is kept, and a topic that differs is deleted and created again.
         """
         topic = CreatableTopic(
             name=name,
@@ -145,8 +150,10 @@ class Metadata:
         return await self.commit(decision.records)
 
     async def create_with_defaults(self, names: Sequence[str]) -> int:
-        """Create the missing topics with default settings, as automatic creation does. Works on any
-        node.
+        """Create those of the given topics that do not exist, with default settings, as automatic
+        topic creation does.
+
+        This command works on any node, not only on the active controller.
         """
         topics = [creatable_topic(name, self._services.settings) for name in names]
         request = CreateTopicsRequest(topics=topics, timeout_ms=_CREATE_TIMEOUT_MS)

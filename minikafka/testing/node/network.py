@@ -1,9 +1,10 @@
 """Network fault injection for a test node. As in the simulation, it hooks into the event loop (ADR
 1).
 
-Each connection has one `Relay`, at the end that can identify both parties. That is the accepting
-end for a client connection, and the connecting end for a connection between nodes. Clients use a
-separate listener, which distinguishes them from nodes.
+Faults are applied by a `Relay`. Each connection has one relay, in the node that can identify both
+parties. For a client connection, that is the node that accepted the connection. For a connection
+between nodes, it is the node that opened the connection. Clients use a separate listener, which
+distinguishes them from nodes.
 """
 
 from __future__ import annotations
@@ -67,7 +68,8 @@ class Network:
     def client_ids(self) -> list[str]:
         """Return the client id of each open client connection that has sent a request.
 
-        A connection that a reset left open is included only if it has been used since.
+        A connection that stayed open during a cluster reset is included only if it has been used
+        since that reset.
         """
         return [
             relay.client_id
@@ -76,7 +78,9 @@ class Network:
         ]
 
     def has_spared(self) -> bool:
-        """Return whether a producer connection that an earlier reset left open is still open."""
+        """Return whether any producer connection that was kept open during an earlier cluster reset
+        is still open.
+        """
         return any(relay.was_spared and relay.has_socket for relay in self._relays)
 
     def close_clients(self, keep: Collection[str], spare_producers: bool) -> list[str]:

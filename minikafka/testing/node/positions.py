@@ -22,7 +22,9 @@ from minikafka.testing.node.call import Call, PartitionKey
 
 
 class _Reader:
-    """The fetch offsets of one connection, and the partitions for which it has sent ListOffsets."""
+    """The state of one consumer connection: its fetch offsets, and the partitions for which it has
+    sent ListOffsets.
+    """
 
     def __init__(self, client_id: str) -> None:
         self.client_id = client_id
@@ -40,8 +42,8 @@ class Positions:
         self._refused: list[Rewind] = []
 
     def current(self) -> list[tuple[str, PartitionKey, int]]:
-        """Return (client id, partition, offset) for each consumer's last Fetch of a partition led
-        here.
+        """Return (client id, partition, offset) for each consumer's latest Fetch of each partition
+        that this node leads.
         """
         self._forget_closed()
         return [
@@ -52,15 +54,19 @@ class Positions:
         ]
 
     def rewind(self, rewinds: Iterable[Any], replaced: Collection[str]) -> None:
-        """Register the consumers to rewind, and discard the positions in the `replaced` topics."""
+        """Register the consumers that must be moved back to an earlier offset after a reset.
+
+        Also forget the recorded fetch positions for the topics in `replaced`.
+        """
         self._rewinds, self._refused = [Rewind(*each) for each in rewinds], []
         for reader in self._readers.values():
             reader.looked_up.clear()
             reader.offsets = {p: at for p, at in reader.offsets.items() if p[0] not in replaced}
 
     def filter(self, call: Call) -> None:
-        """Record the offsets in Fetch and ListOffsets requests, and apply pending
-        rewinds to them.
+        """Record the positions in a consumer's Fetch or ListOffsets request.
+
+        If the consumer must be moved back after a reset, change the response accordingly.
         """
         if call.key not in (ApiKey.FETCH, ApiKey.LIST_OFFSETS):
             return
@@ -100,9 +106,9 @@ class Positions:
 
     def _is_stale(self, reader: _Reader, topic_partition: PartitionKey, offset: int) -> bool:
         """Return whether a consumer's first Fetch of a partition uses an offset from before the
-        reset.
+        cluster was reset.
 
-        The check uses up one pending rewind for the consumer's client id.
+        The check removes the pending `Rewind` entry that it uses, so each entry applies only once.
         """
         if topic_partition in reader.looked_up:
             return False

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 class Queues:
     """The share group commands of one node.
 
-    They import the share group modules only if the broker has already done so. Methods raise
-    NotReadyError while a shard is loading.
+    The commands do not import the share group modules unless the broker has already imported them.
+    Methods raise NotReadyError while a coordinator shard is loading.
     """
 
     def __init__(self, services: BrokerServices) -> None:
@@ -38,9 +38,10 @@ class Queues:
         return {key: progress for key, progress in found if group in (None, key[0])}
 
     def shift_locks(self, by_ms: int) -> None:
-        """Move the expiry of all record locks by `by_ms`, which may be negative.
+        """Move the expiry time of all record locks by `by_ms`, which may be negative.
 
-        Locks that become due expire at the next clock jump.
+        A lock whose new expiry time has passed is released the next time the test kit moves the
+        clock.
         """
         for led in self._led():
             if (state := led.state) is not None:

@@ -45,8 +45,8 @@ class Direction:
         self.size_bytes = 0
 
     def set_faults(self, faults: Sequence[LinkFault]) -> None:
-        """Change the faults of this direction, and retransmit the data in transit under the new
-        faults.
+        """Replace the faults for this direction of the connection. The data in transit is queued
+        again, so that the new faults apply to it.
         """
         if list(faults) == list(self._faults):
             return

@@ -31,8 +31,8 @@ class RequestFaults:
     def set_faults(self, faults: Iterable[Any]) -> None:
         """Replace the active faults with the given `RequestFault` tuples.
 
-        Responses that an ended fault delayed are sent, and connections whose response it dropped
-        are closed.
+        When a fault ends, the responses that it has delayed are sent. If it has dropped a response,
+        that response's connection is closed.
         """
         own = [each for each in map(RequestFault._make, faults) if each.node in (None, self._node)]
         ended = self._faults
@@ -47,8 +47,8 @@ class RequestFaults:
                 _finish(held, call)
 
     def candidates(self, call: Call) -> list[RequestFault]:
-        """Return the faults for this request's API and client whose count is not used up, oldest
-        first.
+        """Return the faults that match this request's API and client and have not reached their
+        request limit, oldest first.
         """
         return [
             fault
@@ -59,8 +59,10 @@ class RequestFaults:
         ]
 
     def filter(self, call: Call) -> None:
-        """Apply the matching faults to a request. Once it is rejected, later error faults do not
-        count it.
+        """Apply the matching faults to a request.
+
+        After one fault has rejected the whole request, other faults that inject errors neither
+        count nor affect the request.
         """
         candidates = self.candidates(call)
         if candidates and call.key == ApiKey.FETCH:
@@ -119,7 +121,9 @@ def _finish(held: dict[Call, Callable[[], None]], call: Call) -> None:
 
 
 def _count_match(fault: RequestFault) -> bool:
-    """Count a matching request, and return whether the fault's `skip` and `limit` select it."""
+    """Count a request that matches a fault, and return whether the fault applies to it, given the
+    fault's `skip` and `limit`.
+    """
     number = increment(fault.counter) - fault.skip
     return number > 0 and (fault.limit is None or number <= fault.limit)
 

@@ -52,7 +52,9 @@ class SecurityMetadata:
         )
 
     async def set_acls(self, present: Iterable[Any], absent: Iterable[Any]) -> int:
-        """Create the ACLs in `present` and delete those in `absent`, as far as necessary."""
+        """Create the ACLs in `present` that do not exist yet, and delete the ACLs in `absent` that
+        exist.
+        """
         state = self._metadata.state()
         ids = {
             Acl(
@@ -97,8 +99,10 @@ class ClientListener:
         self._services: BrokerServices | None = None
 
     def attach(self, services: BrokerServices) -> None:
-        """Connect to the broker's services before it starts serving, and install the
-        token clock.
+        """Store the broker's services, and make the OAUTHBEARER listeners validate tokens against
+        the test kit's token clock.
+
+        Call this method before the broker starts serving.
         """
         self._services = services
         for listener in services.settings.listeners:
@@ -111,9 +115,10 @@ class ClientListener:
         self._clock.offset_ms = _CENTURY_MS if are_expired else 0
 
     def read_keys(self, renewal_count: int) -> None:
-        """Reload the key store.
+        """Reload the key store of the client listener.
 
-        `renewal_count` only makes each call distinct for `Nodes.set_on_all`.
+        The value of `renewal_count` is not used. The argument exists so that `Nodes.set_on_all`
+        sees each reload as a new command.
         """
         if (services := self._services) is None:
             return

@@ -25,7 +25,9 @@ class ShardWriter:
         self._write_count = 0
 
     def write(self, decide: Callable[[Decision, CurrentTime], object]) -> None:
-        """Call `decide`, then append and replay the records that it has added to the decision."""
+        """Call `decide`, which adds records to a decision object. Then append those records to the
+        shard's log and apply them to its state.
+        """
 
         def operation(shard: object, decision: Decision, now: CurrentTime) -> None:
             decide(decision, now)

@@ -1,7 +1,8 @@
 """Injects errors into ShareFetch and ShareAcknowledge in the form that a real broker uses.
 
-Most errors apply to partitions, and the request still advances its share session. The broker
-therefore processes the request, but without its acknowledgements, and a fetch acquires no records.
+A real broker reports most errors per partition, and the failed request still advances the epoch of
+its share session. The broker under test therefore processes the request too. However, the request's
+acknowledgements are removed, and a ShareFetch acquires no records.
 """
 
 from __future__ import annotations
@@ -29,8 +30,10 @@ _TOP_LEVEL_ERRORS: Final = (
 
 
 def refuse(call: Call, code: ErrorCode) -> None:
-    """Fail all partitions of the request with `code`. For a fetch, also fail those of its share
-    session.
+    """Answer a ShareFetch or ShareAcknowledge request with the error `code`.
+
+    A top-level error fails the request as a whole. Any other error is reported for each partition
+    of the request and, for ShareFetch, also for the other partitions of the share session.
     """
     if code in _TOP_LEVEL_ERRORS:
         call.refuse(code)

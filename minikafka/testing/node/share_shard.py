@@ -55,9 +55,10 @@ class ShareShard(ShardWriter):
 
 
 def _state(progress: QueueProgress, now: CurrentTime) -> ShareState:
-    """Build a share state from saved progress, with the lowest possible epochs.
+    """Build the state of a share partition from saved progress, with the lowest possible epochs.
 
-    The group is recreated too, and a higher epoch would fence it.
+    A restore also recreates the share group. If the state had a higher epoch, the share coordinator
+    would reject the new group's requests as fenced.
     """
     return ShareState(
         snapshot_epoch=0,

@@ -27,8 +27,8 @@ from minikafka.testing.node.main import run_node
 
 _PREFIX: Final = "minikafka-testing-"
 _LOCKED: Final = "locked"
-"""A marker file that is created after its directory is locked. If the marker exists and the lock is
-free, the directory's owner has died.
+"""The name of a marker file that a fork server creates after it has locked its directory. If the
+marker exists but the directory is not locked, that fork server has died.
 """
 _PARENT_CHECK_S: Final = 0.25
 
@@ -66,7 +66,9 @@ class ForkServer:
         return self._directory
 
     def remove(self, directory: str) -> None:
-        """Remove a cluster's files. This runs here because `shutil` may be faked in the test's
+        """Remove a cluster's files.
+
+        The fork server does this, because pyfakefs may have replaced `shutil` in the test's
         process.
         """
         remove_paths((directory,))

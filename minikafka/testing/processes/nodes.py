@@ -17,7 +17,9 @@ from minikafka.testing.timing import retry
 
 
 class ClusterView(NamedTuple):
-    """The newest metadata that any node has. `brokers` lists the ids of the unfenced brokers."""
+    """The newest cluster metadata that any node has. `brokers` lists the ids of the unfenced
+    brokers.
+    """
 
     offset: int
     brokers: tuple[int, ...]
@@ -156,7 +158,10 @@ class Nodes:
         return retry(lambda: self.call(self.controller(), command, *arguments))
 
     def set_on_all(self, command: str, *arguments: object) -> None:
-        """Run a state-setting command on all nodes, including nodes that start or resume later."""
+        """Run a command that sets some state on all running nodes.
+
+        The command is also sent to each node that starts or resumes later.
+        """
         with self._lock:
             if self._conditions.get(command) != arguments:
                 self._conditions[command] = arguments
@@ -234,9 +239,10 @@ class Nodes:
             )
 
     def wait_until_in_sync(self, topics: Collection[str] | None = None) -> ClusterView:
-        """Wait until all nodes serve requests and `topics` (by default all topics) are in sync.
+        """Wait until all nodes serve requests and all replicas of `topics` are in sync. By default,
+        all topics are checked.
 
-        Return the metadata at that point. Raises ClusterError on timeout.
+        Return the cluster metadata as it is when the wait ends. Raises ClusterError on timeout.
         """
 
         def attempt() -> ClusterView:

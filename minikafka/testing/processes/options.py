@@ -22,8 +22,9 @@ _TOPIC_KEYWORDS: Final = ("partitions", "replication_factor", "config")
 
 
 class ClusterOptions(NamedTuple):
-    """The normalized arguments of a `Cluster`. `configs` maps node ids, in ascending order, to
-    settings.
+    """The normalized arguments of a `Cluster`.
+
+    `configs` maps each node id to that node's settings, in ascending order of id.
     """
 
     configs: Mapping[int, Mapping[str, str]]

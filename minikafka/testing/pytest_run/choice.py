@@ -27,8 +27,9 @@ _ADVICE: Final = (
 def chosen_arguments(run: Arguments, node: Any, *, brokers_min: int = 1) -> Arguments:
     """Return the `Cluster` arguments for a test, class or module.
 
-    The result is the `run` object itself if the markers do not require a different cluster. Raises
-    ValueError for an invalid marker.
+    `run` holds the arguments that are configured for the whole pytest run. If the `kafka` markers
+    do not require a different cluster, the same `run` object is returned. Raises ValueError for an
+    invalid marker.
     """
     own: Arguments = {"brokers": brokers_min} if brokers_min > run.get("brokers", 1) else {}
     for keywords in _markers(node):
@@ -47,9 +48,11 @@ def chosen_arguments(run: Arguments, node: Any, *, brokers_min: int = 1) -> Argu
 
 
 def _markers(node: Any) -> Iterator[Arguments]:
-    """Yield the keyword arguments of the `kafka` markers on a node, outermost first.
+    """Yield the keyword arguments of the `kafka` markers on a test, class or module, outermost
+    first.
 
-    If the project declares its own `kafka` marker, uses that have none of our keywords are skipped.
+    If the project under test declares its own `kafka` marker, markers that have no keyword argument
+    of `Cluster` are skipped.
     """
     declared = [line.split(":")[0].split("(")[0].strip() for line in node.config.getini("markers")]
     for marker in reversed(list(node.iter_markers("kafka"))):
@@ -66,8 +69,9 @@ def _markers(node: Any) -> Iterator[Arguments]:
 
 
 def _merged(outer: Arguments, inner: Arguments) -> dict[str, Any]:
-    """Merge two sets of arguments. Dicts are merged recursively, and otherwise `inner` takes
-    precedence.
+    """Merge two sets of `Cluster` arguments.
+
+    Values that are dicts are merged recursively. For any other value, `inner` takes precedence.
     """
     if "topics" in inner:
         inner = {**inner, "topics": topic_arguments(inner["topics"])}
@@ -83,8 +87,8 @@ def _deeply_merged(outer: Mapping[Any, Any], inner: Mapping[Any, Any]) -> dict[A
 
 
 def _without_addresses(run: Arguments) -> dict[str, Any]:
-    """Return the run's arguments without the fixed port and advertised listeners, for a second
-    cluster.
+    """Return the `Cluster` arguments of the pytest run without the fixed port and advertised
+    listeners, which a second cluster cannot share.
     """
 
     def cleared(config: Mapping[str, str]) -> dict[str, str]:
@@ -106,18 +110,18 @@ class SessionCheck:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any], request: Any) -> None:
-        """Record a wider-scoped fixture that uses `kafka_session`, under the module or class of its
-        scope.
+        """Record that a class, module or session fixture uses `kafka_session`, together with the
+        class or module that the fixture is set up for.
         """
         if fixturedef.scope != "function" and "kafka_session" in fixturedef.argnames:
             self._users.setdefault(request.node, set()).add(fixturedef.argname)
 
     def require_one_cluster(self, item: pytest.Item) -> None:
-        """Fail the test if its module or class has both a `kafka` marker and a `kafka_session`
-        fixture.
+        """Fail the test if its module or class has both a `kafka` marker and a fixture that uses
+        `kafka_session`.
 
-        Users would expect the marker to apply to that fixture, but `kafka_session` is always the
-        run's cluster.
+        Users would expect the marker to apply to that fixture. However, `kafka_session` always
+        provides the cluster of the whole pytest run, which markers do not affect.
         """
         if self._pool.leased in (None, self._pool.shared):
             return
@@ -134,9 +138,9 @@ class SessionCheck:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
-        """Add a note to a failed test that used two clusters.
+        """Add a note to the report of a failed test that used two different clusters.
 
-        Passing tests may do so on purpose.
+        A test that passes gets no note, because it may use two clusters on purpose.
         """
         report = (yield).get_result()
         is_apart = self._pool.leased not in (None, self._pool.shared)

@@ -46,14 +46,16 @@ class ConfiguredRun:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
-        """Keep the changes of a test that used no kafka fixture, by discarding the baseline
-        snapshot.
+        """After a test that used no kafka fixture, discard the snapshot to which the cluster is
+        reset, so that the test's changes are kept.
         """
         if self._pool.leased is not self._cluster:
             self._pool.forget_baseline()
 
     def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
-        """Point out that xdist workers shared the cluster on the fixed port."""
+        """Add a note to pytest's summary if the xdist workers shared one cluster on a fixed
+        port.
+        """
         if self._port and config.pluginmanager.has_plugin("dsession"):
             terminalreporter.line(
                 f"minikafka: the workers shared the cluster on port {self._port}; "

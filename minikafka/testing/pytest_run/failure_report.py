@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 def sections(
     error: BaseException | None, own: Cluster | None, since_s: float, left_open: Mapping[str, str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield a (title, text) report section for each cluster that is relevant to a failure.
+    """Yield a (title, text) report section for each cluster that is relevant to a failed test.
 
     The relevant clusters are the test's `own` cluster, any other running cluster with events since
-    `since_s`, and those whose `with` block was exited by `error`. `left_open` maps a client id to
-    the test that left that client connected.
+    `since_s`, and any cluster that was closed because `error` was raised in its `with` block.
+    `left_open` maps a client id to the test that left that client connected.
     """
     for log, (cluster, bootstrap) in list(RUNNING.items()):
         if cluster is own:

@@ -11,8 +11,8 @@ _PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 
 
 class RunOptions(NamedTuple):
-    """The `Cluster` arguments of the run, and the value template of each environment variable to
-    set.
+    """The options of a pytest run: the arguments for its `Cluster`, and the environment variables
+    to set, each with a template for its value.
     """
 
     cluster: Mapping[str, Any]

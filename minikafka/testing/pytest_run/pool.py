@@ -66,8 +66,9 @@ class ClusterPool:
             raise
 
     def export(self, cluster: Cluster) -> pytest.MonkeyPatch:
-        """Set the run's environment variables to a cluster's address. Call `undo` on the result to
-        revert.
+        """Set the configured environment variables to a cluster's address.
+
+        Return an object whose `undo` method restores the previous environment.
         """
         environment = pytest.MonkeyPatch()
         for name, value in self.run.variables(cluster.bootstrap).items():
@@ -83,7 +84,9 @@ class ClusterPool:
         return self.leased or (self.shared if is_on_shared else None)
 
     def forget_baseline(self) -> None:
-        """Discard the shared cluster's baseline snapshot, so that the next test takes a new one."""
+        """Discard the snapshot to which the shared cluster is reset after each test, so that the
+        next test takes a new snapshot.
+        """
         baseline, self._baseline = self._baseline, None
         # A running test still needs the snapshot's files.
         if baseline is not None and self.leased is not self.shared:
@@ -118,8 +121,8 @@ class ClusterPool:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> None:
-        """Discard the baseline when a wider-scoped fixture runs, because the fixture may change the
-        cluster.
+        """Discard the shared cluster's baseline snapshot when a class, module or session fixture
+        runs, because the fixture may change the cluster.
         """
         if fixturedef.scope != "function":
             self.forget_baseline()
@@ -136,8 +139,8 @@ class ClusterPool:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_teardown(self) -> None:
-        """End all faults before the fixtures close their clients, which would otherwise wait for
-        the brokers.
+        """End all faults before the fixtures close their clients. Otherwise, closing a client could
+        block on an unavailable broker.
         """
         if self.leased is not None:
             # The reset will report the error, and the fixtures must still be torn down.

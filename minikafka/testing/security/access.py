@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from minikafka.testing.security.keys import Keys
 
 Change = tuple[Callable[[], None], Undo]
-"""The function that starts a security fault, and the `Undo` that ends it."""
+"""A pair of the function that starts a security fault and the `Undo` that ends the fault."""
 
 
 class Access:
@@ -64,8 +64,8 @@ class Access:
         return _change(self._passwords, entry, apply)
 
     def revoked(self, user: str, rights: Iterable[str]) -> Change:
-        """Prepare a fault that removes the given permissions from a user, or all if `rights` is
-        empty.
+        """Prepare a fault that removes the permissions in `rights` from a user. If `rights` is
+        empty, the fault removes all of the user's permissions.
         """
         options = self._keys and self._keys.options
         if not options or options.acls is None:

@@ -80,8 +80,8 @@ def _common_name(name: str) -> x509.Name:
 def _alternative_names(host: str) -> list[x509.GeneralName]:
     """Return the subject alternative names for a host.
 
-    An IP address is also listed as a DNS name, because older versions of librdkafka check only
-    those.
+    An IP address is also listed as a DNS name, because older versions of librdkafka check only DNS
+    names.
     """
     try:
         return [x509.IPAddress(ip_address(host)), x509.DNSName(host)]

@@ -44,8 +44,9 @@ class Keys:
                 self.issue(user, is_expired=False)
 
     def key_file(self, user: str | None) -> str:
-        """Return the path of the PEM file with a user's key and certificate, or the brokers' for
-        None.
+        """Return the path of the PEM file with a user's key and certificate.
+
+        If `user` is None, return the path of the brokers' file.
         """
         return f"{self.directory}/{'broker' if user is None else f'user-{user}'}.pem"
 
@@ -69,8 +70,8 @@ class Keys:
     def broker_settings(self) -> dict[str, str]:
         """Return the brokers' security settings.
 
-        A test's own settings override these, except where Kafka prefers a key with a listener
-        prefix.
+        Settings that the test passes override these settings. The exception is a setting that has a
+        listener prefix here, because Kafka prefers it to the same setting without a prefix.
         """
         options, settings = self.options, {}
         if options.has_tls:

@@ -21,7 +21,7 @@ _KEYS: Final = ("kind", "tls", "users", "rights")
 class Acl(NamedTuple):
     """An ACL that allows a user one operation on a resource.
 
-    The numbers are the protocol's codes.
+    The integer fields hold the codes that the Kafka protocol uses in ACL requests.
     """
 
     user: str

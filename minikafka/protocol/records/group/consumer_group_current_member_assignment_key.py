@@ -1,5 +1,7 @@
-"""The key schema of record type 8, which stores a consumer group member's assigned partitions and
-the partitions that it must revoke.
+"""The schema of the key of record type 8 in `__consumer_offsets`.
+
+A record of this type stores a consumer group member's assigned partitions and the partitions that
+it must revoke.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The value schema of record type 5, which stores a consumer group member's identity and
-subscription.
+"""The schema of the value of record type 5 in `__consumer_offsets`.
+
+A record of this type stores a consumer group member's identity and subscription.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The value schema of record type 3, which stores a consumer group's epoch."""
+"""The schema of the value of record type 3 in `__consumer_offsets`.
+
+A record of this type stores a consumer group's epoch.
+"""
 
 from __future__ import annotations
 

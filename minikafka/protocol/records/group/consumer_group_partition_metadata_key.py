@@ -1,5 +1,6 @@
-"""The key schema of record type 4, which stores the partition counts of a consumer group's
-subscribed topics.
+"""The schema of the key of record type 4 in `__consumer_offsets`.
+
+A record of this type stores the partition counts of a consumer group's subscribed topics.
 
 Kafka 4.1 replaced this record (KIP-1101).
 """

@@ -1,5 +1,6 @@
-"""The key schema of record type 16, which stores the topics that match a consumer group's regular
-expression.
+"""The schema of the key of record type 16 in `__consumer_offsets`.
+
+A record of this type stores the topics that match a consumer group's regular expression.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The key schema of record type 7, which stores the target assignment of one member of a consumer
-group.
+"""The schema of the key of record type 7 in `__consumer_offsets`.
+
+A record of this type stores the target assignment of one member of a consumer group.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
-"""The key schema of record type 2, which stores a classic group's generation, protocol, leader,
-members, subscriptions and assignments.
+"""The schema of the key of record type 2 in `__consumer_offsets`.
+
+A record of this type stores a classic group's generation, protocol, leader, members, subscriptions
+and assignments.
 """
 
 from __future__ import annotations

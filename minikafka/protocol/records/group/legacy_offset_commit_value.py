@@ -1,4 +1,7 @@
-"""The value schema of record type 0, which stores a committed offset in the oldest format."""
+"""The schema of the value of record type 0 in `__consumer_offsets`.
+
+A record of this type stores a committed offset in the oldest format.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The key schema of record type 1, which stores a group's committed offset for one partition."""
+"""The schema of the key of record type 1 in `__consumer_offsets`.
+
+A record of this type stores a group's committed offset for one partition.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""The value schema of record type 14, which stores the partitions that are assigned to a member of
-a share group.
+"""The schema of the value of record type 14 in `__consumer_offsets`.
+
+A record of this type stores the partitions that are assigned to a member of a share group.
 """
 
 from __future__ import annotations

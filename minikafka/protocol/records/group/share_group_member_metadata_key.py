@@ -1,5 +1,6 @@
-"""The key schema of record type 10, which stores a share group member's identity and
-subscription.
+"""The schema of the key of record type 10 in `__consumer_offsets`.
+
+A record of this type stores a share group member's identity and subscription.
 """
 
 from __future__ import annotations

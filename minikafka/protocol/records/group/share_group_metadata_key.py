@@ -1,4 +1,7 @@
-"""The key schema of record type 11, which stores a share group's epoch."""
+"""The schema of the key of record type 11 in `__consumer_offsets`.
+
+A record of this type stores a share group's epoch.
+"""
 
 from __future__ import annotations
 

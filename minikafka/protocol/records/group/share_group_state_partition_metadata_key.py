@@ -1,5 +1,7 @@
-"""The key schema of record type 15, which stores the partitions whose share state is being
-initialized, is initialized or is being deleted.
+"""The schema of the key of record type 15 in `__consumer_offsets`.
+
+A record of this type stores the partitions whose share state is being initialized, is initialized
+or is being deleted.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The value schema of record type 13, which stores the target assignment of one member of a share
-group.
+"""The schema of the value of record type 13 in `__consumer_offsets`.
+
+A record of this type stores the target assignment of one member of a share group.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The value schema of record type 12, which stores the epoch of a share group's
-target assignment.
+"""The schema of the value of record type 12 in `__consumer_offsets`.
+
+A record of this type stores the epoch of a share group's target assignment.
 """
 
 from __future__ import annotations

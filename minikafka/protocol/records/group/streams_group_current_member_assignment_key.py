@@ -1,5 +1,7 @@
-"""The key schema of record type 22, which stores a streams group member's assigned tasks and the
-tasks that it must revoke.
+"""The schema of the key of record type 22 in `__consumer_offsets`.
+
+A record of this type stores a streams group member's assigned tasks and the tasks that it must
+revoke.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The key schema of record type 19, which stores a streams group member's identity
-and process id.
+"""The schema of the key of record type 19 in `__consumer_offsets`.
+
+A record of this type stores a streams group member's identity and process id.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The value schema of record type 17, which stores a streams group's epoch and metadata hash."""
+"""The schema of the value of record type 17 in `__consumer_offsets`.
+
+A record of this type stores a streams group's epoch and metadata hash.
+"""
 
 from __future__ import annotations
 

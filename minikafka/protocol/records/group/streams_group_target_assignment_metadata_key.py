@@ -1,5 +1,6 @@
-"""The key schema of record type 20, which stores the epoch of a streams group's
-target assignment.
+"""The schema of the key of record type 20 in `__consumer_offsets`.
+
+A record of this type stores the epoch of a streams group's target assignment.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The value schema of record type 23, which stores a streams group's subtopologies and their
-topics.
+"""The schema of the value of record type 23 in `__consumer_offsets`.
+
+A record of this type stores a streams group's subtopologies and their topics.
 """
 
 from __future__ import annotations

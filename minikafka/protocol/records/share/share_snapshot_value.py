@@ -1,4 +1,7 @@
-"""The value schema of record type 0, which stores the full state of a share partition."""
+"""The schema of the value of record type 0 in `__share_group_state`.
+
+A record of this type stores the full state of a share partition.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""The key schema of record type 1, which stores a change to a share partition's state since its
-last snapshot.
+"""The schema of the key of record type 1 in `__share_group_state`.
+
+A record of this type stores a change to a share partition's state since its last snapshot.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The key schema of record type 0, which stores a transactional id's producer, transaction state
-and partitions.
+"""The schema of the key of record type 0 in `__transaction_state`.
+
+A record of this type stores a transactional id's producer, transaction state and partitions.
 """
 
 from __future__ import annotations

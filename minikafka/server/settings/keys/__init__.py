@@ -1,1 +1,4 @@
-"""The declarations of all keys, grouped by subject. `node` combines those that a node reads."""
+"""The declarations of all settings, grouped by subject.
+
+The module `node` combines the declarations of the settings that a node reads.
+"""

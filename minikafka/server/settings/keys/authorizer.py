@@ -47,7 +47,8 @@ def require_known_authorizer(settings: AuthorizerSettings) -> None:
     """Raise SettingError if the authorizer class is unsupported or a super user has no principal
     type.
 
-    This check runs only when a node starts. As in Kafka, tools can still read such a file.
+    This check runs only when a node starts. As in Kafka, tools can still read a properties file
+    that fails the check.
     """
     name = settings.authorizer_class_name
     if not name:

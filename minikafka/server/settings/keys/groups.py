@@ -7,7 +7,9 @@ CONSUMER_ASSIGNOR_CLASSES = {
     "org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
     "org.apache.kafka.coordinator.group.assignor.RangeAssignor": "range",
 }
-"""Maps the Java class names of Kafka's assignors, which are accepted too, to their short names."""
+"""Maps the Java class name of each of Kafka's assignors to its short name. Settings accept both
+forms.
+"""
 
 
 class GroupSettings(Declared):

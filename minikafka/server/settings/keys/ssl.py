@@ -107,11 +107,11 @@ class SslSettings(Declared):
 
 
 def require_whole_pem(values: Mapping[str, str]) -> None:
-    """Raise SettingError for a multi-line PEM value that lacks line continuations in the properties
-    file.
+    """Raise SettingError if a PEM value is incomplete, which happens when its lines in the
+    properties file do not end with backslashes.
 
-    The remaining lines would be parsed as unknown keys, and the warnings about them would print a
-    private key.
+    Without this check, the remaining lines of the value would be parsed as unknown settings, and
+    the warnings about them would print a private key.
     """
     for key, text in values.items():
         if "ssl." in key and text.count("-----BEGIN ") > text.count("-----END "):

@@ -36,8 +36,9 @@ POLICIES: Final = Kind[frozenset[str]](
 
 
 def throttled_replicas_reason(replicas: tuple[str, ...]) -> str | None:
-    """Return None if `replicas` is empty, `*` or a list of partition:broker pairs, or else an error
-    message.
+    """Validate a list of throttled replicas. Return an error message, or None if the list is valid.
+
+    A valid list is empty, is `*`, or consists of `partition:broker` pairs.
     """
     if replicas in ((), ("*",)):
         return None
