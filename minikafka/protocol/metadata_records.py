@@ -119,9 +119,11 @@ def decode_record(value: Buffer, types: RecordTypes = METADATA) -> tuple[Message
         record_type, position = _read_uvarint(value, position)
         version, position = _read_uvarint(value, position)
     except IndexError as error:
-        raise MalformedMessage("a metadata record ends within its frame") from error
+        raise MalformedMessage(
+            "a metadata record is too short to contain its type and version"
+        ) from error
     if frame != FRAME_VERSION:
-        raise UnsupportedVersion(f"metadata record with frame version {frame}")
+        raise UnsupportedVersion(f"a metadata record has the unsupported frame version {frame}")
     record, end = decoder(types.record_class(record_type), version)(value, position)
     if end != len(value):
         raise MalformedMessage(f"{type(record).__name__} is followed by {len(value) - end} bytes")

@@ -45,7 +45,8 @@ class TimeMachine:
         nodes, silent = self._nodes, tuple(silent)
         if unknown := set(silent).difference(*nodes.call_all("agent.participants").values()):
             raise ValueError(
-                f"silent names no known group member or transactional producer: {sorted(unknown)}"
+                "these names in `silent` match no group member or transactional producer: "
+                f"{sorted(unknown)}"
             )
         since_ms = nodes.real_time_ms()
         for before_ms, after_ms in pairwise(_step_boundaries(by_ms)):

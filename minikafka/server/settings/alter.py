@@ -198,7 +198,11 @@ def require_dynamic(keys: Iterable[str], *, cluster_wide: bool) -> None:
         elif cluster_wide and declared.dynamic == "per-broker":
             per_broker.append(key)
     for refused, reason in (
-        (per_listener, "These configs can be updated for one listener only, by its prefix"),
+        (
+            per_listener,
+            "These configs can be updated for one listener only, with the prefix "
+            "listener.name.NAME",
+        ),
         (fixed, "Cannot update these configs dynamically"),
         (per_broker, "Cannot update these configs for all brokers, a broker id is needed"),
     ):

@@ -52,7 +52,9 @@ def _is_ip(host: str) -> bool:
 def _require_quorum(settings: NodeSettings) -> None:
     voters = settings.controller_quorum_voters
     if not voters and not settings.controller_quorum_bootstrap_servers:
-        text = "either this or controller.quorum.bootstrap.servers must name the controllers"
+        text = (
+            "either this setting or controller.quorum.bootstrap.servers must name the controllers"
+        )
         raise SettingError("controller.quorum.voters", "", text)
     if settings.controller_quorum_auto_join_enable and "controller" not in settings.process_roles:
         text = "only a controller can join the quorum"
@@ -72,7 +74,7 @@ def _require_controller_listeners(settings: NodeSettings) -> None:
     own = {listener.name for listener in settings.listeners}
     if "controller" not in settings.process_roles:
         if own & set(names):
-            text = "must not name any of this node's listeners, as it is a broker only"
+            text = "must not name any of this node's listeners, because this node is a broker only"
             raise SettingError(key, ",".join(names), text)
         for name in names:
             if name not in security_protocols(settings):
@@ -126,7 +128,7 @@ def _require_own_directories(settings: NodeSettings) -> None:
         raise SettingError("cordoned.log.dirs", ",".join(settings.cordoned_log_dirs), text)
     unknown = set(settings.cordoned_log_dirs) - {"*", *settings.log_dirs}
     if unknown:
-        text = "may only name directories of log.dirs, or * for all of them"
+        text = "must list only directories of log.dirs, or be * for all directories"
         raise SettingError("cordoned.log.dirs", ",".join(sorted(unknown)), text)
 
 
@@ -166,7 +168,7 @@ def _require_amounts(settings: NodeSettings) -> None:
 
 def _require_connections(settings: NodeSettings) -> None:
     if settings.max_connections_per_ip == 0 and not settings.max_connections_per_ip_overrides:
-        text = "may only be 0 together with max.connections.per.ip.overrides"
+        text = "can be 0 only if max.connections.per.ip.overrides is also set"
         raise SettingError("max.connections.per.ip", "0", text)
     prefixes = [f"listener.name.{listener.name.lower()}." for listener in settings.listeners]
     for key in ("max.connections", *(f"{prefix}max.connections" for prefix in prefixes)):

@@ -38,7 +38,13 @@ _HEAD: Final = """\
 
 This page lists every setting of brokers, topics, groups and client metrics. minikafka uses the \
 same keys as Apache
-Kafka 4.3, so a `server.properties` file that was written for Kafka works unchanged.
+Kafka 4.3, so most `server.properties` files that were written for Kafka need no changes. The main \
+exception is Java
+plugins, which minikafka cannot load. For example, a node fails at startup if its settings name a \
+custom authorizer,
+principal builder or topic creation policy. Kerberos (GSSAPI) and tiered storage are not supported \
+either. Some other
+settings are accepted but [have no effect](#how-to-read-the-tables).
 
 ```text
 minikafka-broker [server.properties] [--override key=value]... [--cluster-id ID] [--dev]
@@ -57,23 +63,26 @@ A node reads its settings from these sources. A later source overrides an earlie
 3. `KAFKA_*` environment variables.
 4. `--override key=value` on the command line.
 
-[Dynamic configs](#changing-settings-at-run-time) override all four while the node runs.
+[Dynamic configs](#changing-settings-at-run-time) override all four sources while the node runs.
 
 ## The properties file
 
-The file can be encoded as UTF-8, UTF-16 or UTF-32, with or without a byte order mark. A file that \
-is none of these is
-read as Latin-1.
+The file can be encoded as UTF-8, UTF-16 or UTF-32, with or without a byte order mark. A file in \
+any other encoding
+is read as Latin-1.
 
-The node exits with status 2 if the file is not text or has a key in quotation marks. It also \
-exits if the file sets
-nothing, unless the environment or `--override` provides a setting.
+The node exits with status 2 if the file is not a text file, or if a setting's name is in \
+quotation marks. The node also
+exits if the file contains no settings, unless the environment or `--override` provides at least \
+one.
 
 ## Environment variables
 
-`KAFKA_LOG_RETENTION_MS` sets `log.retention.ms`. As in the `apache/kafka` container image, `_` \
-stands for a dot, `__`
-for an underscore and `___` for a hyphen. These variables are treated differently:
+An environment variable whose name starts with `KAFKA_` configures a setting. For example, \
+`KAFKA_LOG_RETENTION_MS` sets
+`log.retention.ms`. As in the `apache/kafka` container image, `_` in the variable's name stands \
+for a dot, `__` for an
+underscore and `___` for a hyphen. The following variables are exceptions to this rule:
 
 | variable | meaning |
 |---|---|
@@ -81,9 +90,10 @@ for an underscore and `___` for a hyphen. These variables are treated differentl
 not given. |
 | `KAFKA_SSL_…_FILENAME`, `KAFKA_SSL_…_CREDENTIALS` | The files of the [key store, the trust store \
 and their passwords](security.md#key-stores-and-trust-stores). |
-| `KAFKA_OPTS` | Only its `-D` options [for SASL](security.md#sasl-authentication) are used. |
-| `KAFKA_HOME`, `KAFKA_CLUSTER_ID`, `KAFKA_*_OPTS` and other variables of Kafka's scripts | They \
-are ignored. |
+| `KAFKA_OPTS` | The node uses only the `-D` options [for SASL](security.md#sasl-authentication) \
+from this variable. |
+| `KAFKA_HOME`, `KAFKA_CLUSTER_ID`, `KAFKA_*_OPTS` and other variables of Kafka's scripts | The \
+node ignores these variables. |
 
 ## Unknown keys and invalid values
 
@@ -105,9 +115,9 @@ what is allowed.
 
 ## Reading values from files and variables (config providers)
 
-Config providers keep secrets out of the properties file. List the providers, set the class of \
-each, and refer to them
-in values:
+Config providers keep secrets out of the properties file. List the providers in \
+`config.providers`, and set the class
+of each provider. The values of other settings can then refer to the providers:
 
 ```properties
 config.providers=env
@@ -121,8 +131,9 @@ ssl.keystore.password=${env:KEYSTORE_PASSWORD}
 | `FileConfigProvider` | `${file:PATH:KEY}` | a key in a properties file |
 | `DirectoryConfigProvider` | `${dir:PATH:NAME}` | the whole content of a file in a directory |
 
-The table assumes `config.providers=env,file,dir`. In the following keys, `NAME` is one of those \
-provider names.
+The references in the table above assume `config.providers=env,file,dir`. The following settings \
+configure a provider.
+Replace `NAME` with the name that the provider has in `config.providers`.
 
 | key | description |
 |---|---|
@@ -132,36 +143,43 @@ variables that the provider may read. By default it may read all of them. |
 | `config.providers.NAME.param.allowed.paths` | The absolute paths under which the provider may \
 read files. By default it may read any file. |
 
-A reference that cannot be resolved stays in the value as written, and the node logs a warning. A \
-running broker rejects
-dynamic configs that contain references, because any client could use them to read the broker's \
-files.
+If a provider cannot resolve a reference such as `${env:NAME}`, the reference stays in the value \
+as written, and the
+node logs a warning. A running broker rejects dynamic configs that contain such references, \
+because a client could use
+them to read the broker's files.
 
 ## Running a standalone node
 
 If `process.roles` is not set, the node runs standalone:
 
 - It is both a broker and a controller, and it is the only voter of its quorum.
-- Its node id is 1.
-- Clients connect to port 9092 on any interface. The controller listens on a free port of the \
-loopback interface.
-- If there is no properties file either, the data is stored in `./data`.
+- Its node id is 1 by default.
+- By default, clients connect to port 9092 on any interface, and the controller listens on a free \
+port of the loopback
+  interface.
+- If the node is started without a properties file, it stores its data in `./data` by default.
 
-A configuration that sets `process.roles` must follow Kafka's own rules.
+If `process.roles` is set, these standalone defaults do not apply. As in Kafka, you must then also \
+set `node.id`,
+`controller.listener.names`, and either `controller.quorum.voters` or \
+`controller.quorum.bootstrap.servers`.
 
 ## Advertised addresses
 
-If neither `advertised.listeners` nor the listener has a host, or the listener's host is 0.0.0.0, \
-each client receives
-the address to which it connected.
+A broker tells clients its address in metadata responses. The host comes from \
+`advertised.listeners`, or otherwise from
+`listeners`. If that host is empty, or is 0.0.0.0 in `listeners`, each client receives the address \
+to which it
+connected.
 
 ## Signals and exit statuses
 
 | event | exit status |
 |---|---|
 | SIGTERM, SIGINT or SIGHUP shuts the node down gracefully. | 0 |
-| A second SIGTERM or SIGINT, sent a moment later, stops the process immediately. | 128 + the \
-signal's number |
+| A SIGTERM or SIGINT that arrives at least 0.2 seconds after the first signal stops the process \
+immediately. | 128 + the signal's number |
 | The broker cannot start, or its disks fail. | 1 |
 | A setting is invalid. | 2 |
 
@@ -171,8 +189,8 @@ Some broker settings can be changed without a restart, for example with `kafka-c
 The *dynamic* column
 shows which ones:
 
-- *per broker*: the key can be changed for one broker at a time.
-- *cluster-wide*: the key can be changed for one broker or for all brokers.
+- *per broker*: the setting can be changed only for an individual broker.
+- *cluster-wide*: the setting can be changed for an individual broker or for all brokers at once.
 
 Settings of topics, groups and client metrics can always be changed at run time.
 
@@ -183,8 +201,8 @@ The *used* column shows whether a key has an effect in minikafka:
 - *yes*: minikafka uses the key.
 - *no*: minikafka validates the key and reports it in DescribeConfigs as Kafka does, but does not \
 use it.
-- *no, warns*: the same as *no*, and the node logs a warning at startup if the key has a \
-non-default value.
+- *no, warns*: minikafka does not use the key, and the node logs a warning at startup if its value \
+is not the default.
 
 An empty *default* cell means that the key is not set by default.
 """

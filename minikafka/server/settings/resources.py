@@ -27,22 +27,25 @@ consumer.session.timeout.ms: int = 45000, 1..
 share.assignment.interval.ms: int = 1000, 0..
     The shortest time between two computations of the target assignment of this share group.
 share.auto.offset.reset: string = latest
-    Where a share group starts reading a partition for the first time: earliest, latest, or
-    by_duration:PnDTnHnMn.nS for that long ago.
+    Where a share group starts when it reads a partition for the first time. The value is
+    "earliest", "latest", or "by_duration:" followed by an ISO 8601 duration. For example,
+    "by_duration:PT1H" starts with the records of the last hour.
 share.delivery.count.limit: int = 5, 2..
-    How many times a record is delivered to this share group before the broker gives up and archives
-    the record.
+    How many times a record is delivered to this share group before the broker archives the record.
+    An archived record is not delivered to that group again.
 share.heartbeat.interval.ms: int = 5000, 1..
     How often the members of this share group send heartbeats.
 share.isolation.level: string = read_uncommitted, read_committed/read_uncommitted
-    Whether the group receives records of open and aborted transactions (read_uncommitted) or not
-    (read_committed).
+    Which transactional records this share group receives. With "read_committed", it receives only
+    those of committed transactions. With "read_uncommitted", it also receives those of open and
+    aborted transactions.
 share.partition.max.record.locks: int = 2000, 100..
     The maximum number of records per partition that can be in flight for this share group.
 share.record.lock.duration.ms: int = 30000, 1000..
-    How long a member of this share group holds a record before the record can be delivered again.
+    How long a record stays locked for the member of this share group that acquired it. If the
+    member does not acknowledge the record in that time, the record can be delivered again.
 share.renew.acknowledge.enable: boolean = true
-    Whether a member can renew the lock on a record to process it for longer.
+    Whether a member of this share group can renew its lock on a record to get more processing time.
 share.session.timeout.ms: int = 45000, 1..
     The coordinator removes a member of this share group that has sent no heartbeat for this long.
 streams.assignment.interval.ms: int = 1000, 0..
@@ -60,12 +63,13 @@ streams.session.timeout.ms: int = 45000, 1..
 
 _METRICS_TABLE: Final = """\
 interval.ms: int = 300000
-    How often a matching client pushes its metrics. The value must be between 100 and 3600000.
+    How often each client of this subscription pushes its metrics. The value must be between 100 and
+    3600000.
 match: list =
     The NAME=PATTERN pairs that select the clients of this subscription. A client must match all of
-    them.
+    the pairs.
 metrics: list =
-    The name prefixes of the metrics that the clients push. Use * for all metrics.
+    The name prefixes of the metrics that the clients push. Use "*" for all metrics.
 """
 
 _MATCHABLE: Final = frozenset(

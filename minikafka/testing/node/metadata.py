@@ -48,7 +48,7 @@ class Metadata:
     """
 
     def __init__(self, broker: Broker, services: BrokerServices, events: EventLog) -> None:
-        assert broker.quorum is not None, "the broker is about to serve"
+        assert broker.quorum is not None, "the broker must have started its quorum by now"
         self._quorum = broker.quorum
         self._controller = broker.controller
         self._services = services

@@ -108,7 +108,9 @@ class RequestFaults:
             held[call] = partial(send, data)
             asyncio.get_running_loop().call_later(fault.delay_s, _finish, held, call)
         else:
-            held[call] = partial(call.exchange.close, "a test has dropped a response")
+            held[call] = partial(
+                call.exchange.close, "a fault that the test injected has dropped a response"
+            )
         if fault.action == "disconnect" or fault not in self._faults:
             _finish(held, call)
         else:

@@ -121,5 +121,7 @@ def node_config(
         "metadata.log.dir": f"{directory}/node-{node}/metadata",
     }
     if taken := sorted(given.keys() & {*fixed, "log.dir", "broker.id"}):
-        raise ValueError(f"cannot set {', '.join(taken)}: the test kit chooses the value")
+        raise ValueError(
+            f"cannot set {', '.join(taken)}: the test kit manages these settings itself"
+        )
     return {**DEV, **replicated(len(ports)), **_DEFAULTS, **given, **fixed}

@@ -55,7 +55,7 @@ class Access:
         def apply() -> None:
             passwords = {**options.passwords, **dict(self._passwords)}
             if options.kind == "plain":
-                assert self._keys is not None, "a cluster with passwords has keys"
+                assert self._keys is not None, "a cluster with passwords must have a Keys object"
                 self._commit("security.set_config", *self._keys.listener_jaas(passwords))
             else:
                 self._commit("security.set_scram", options.mechanism, {user: passwords[user]})

@@ -34,7 +34,7 @@ class _Credentials(NamedTuple):
 
     def token(self) -> str:
         """Create an unsigned OAuth token that is valid for an hour."""
-        assert self.token_user is not None, "the mechanism is OAUTHBEARER"
+        assert self.token_user is not None, "only OAUTHBEARER clusters use tokens"
         return UnsecuredLogin({_SUBJECT: self.token_user}).token(real_time_ns() // 1_000_000)
 
 

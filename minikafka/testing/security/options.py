@@ -78,7 +78,7 @@ def security_options(given: Security | None) -> SecurityOptions | None:
         raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
     if kind == "tls" and (fields.get("users") or rights is not None):
         raise ValueError(
-            "security tls does not authenticate users; 'users' and 'rights' need mtls or SASL"
+            "security='tls' does not authenticate users; 'users' and 'rights' need 'mtls' or SASL"
         )
     if not isinstance(rights, Mapping | None):
         raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")

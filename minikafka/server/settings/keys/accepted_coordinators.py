@@ -9,8 +9,8 @@ group.coordinator.background.threads: int = 2, 1..
     The number of threads with which Kafka resolves regular expressions and computes assignments.
     minikafka uses its event loop instead.
 group.coordinator.append.linger.ms: int = -1, -1..
-    How long Kafka's group coordinator collects records before it writes them. -1 adapts the time to
-    the load.
+    How long Kafka's group coordinator collects records before it writes them. With -1, Kafka adapts
+    the time to the load.
 group.coordinator.cached.buffer.max.bytes: int = 1048588, 524288.., cluster-wide
     The size of the largest write buffer that Kafka's group coordinator keeps for reuse.
 offsets.load.buffer.size: int = 5242880, 1..
@@ -19,19 +19,20 @@ transaction.state.log.load.buffer.size: int = 5242880, 1..
     The number of bytes that Kafka reads at a time when it loads transactions.
 group.share.assignors: list = simple, non-empty, \
 simple/org.apache.kafka.coordinator.group.assignor.SimpleAssignor
-    The assignor of share groups. Only the simple assignor exists.
+    The assignor that distributes partitions among the members of share groups. The only choice is
+    "simple".
 share.coordinator.threads: int = 1, 1..
     The number of threads of Kafka's share coordinator. minikafka uses its event loop instead.
 share.coordinator.append.linger.ms: int = -1, -1..
-    How long Kafka's share coordinator collects records before it writes them. -1 adapts the time to
-    the load.
+    How long Kafka's share coordinator collects records before it writes them. With -1, Kafka adapts
+    the time to the load.
 share.coordinator.cached.buffer.max.bytes: int = 1048588, 524288.., cluster-wide
     The size of the largest write buffer that Kafka's share coordinator keeps for reuse.
 share.coordinator.load.buffer.size: int = 5242880, 1..
     The number of bytes that Kafka reads at a time when it loads share state.
 group.consumer.regex.refresh.interval.ms: int = 600000, 10000.., internal
-    How often Kafka re-evaluates regular expression subscriptions. minikafka does so within about
-    ten seconds of a change to topics or ACLs.
+    How often Kafka re-evaluates regular expression subscriptions. minikafka re-evaluates them
+    within about ten seconds of a change to topics or ACLs.
 group.share.initialize.retry.interval.ms: int = 30000, 1.., internal
     How long Kafka waits before it retries initializing a share partition. minikafka retries with
     the next heartbeat.

@@ -46,10 +46,11 @@ client.quota.callback.class: class = null
 follower.fetch.last.tiered.offset.enable: boolean = false, cluster-wide
     Whether an empty follower starts replicating after the last offset in tiered storage.
 log.local.retention.bytes: long = -2, -2.., cluster-wide
-    With tiered storage, how many bytes of a partition stay on local disk. -2 means
-    log.retention.bytes.
+    How many bytes of a partition stay on local disk if tiered storage is enabled. -2 selects the
+    value of log.retention.bytes.
 log.local.retention.ms: long = -2, -2.., cluster-wide
-    With tiered storage, how long segments stay on local disk. -2 means log.retention.ms.
+    How long segments stay on local disk if tiered storage is enabled. -2 selects the value of
+    log.retention.ms.
 remote.fetch.max.wait.ms: int = 500, 1.., cluster-wide
     How long a fetch waits for data from tiered storage.
 remote.list.offsets.request.timeout.ms: long = 30000, 1.., cluster-wide
@@ -61,23 +62,23 @@ remote.log.manager.copier.thread.pool.size: int = 10, 1.., cluster-wide
 remote.log.manager.copy.max.bytes.per.second: long = 9223372036854775807, 1.., cluster-wide
     The limit on the rate at which segments are copied to tiered storage.
 remote.log.manager.copy.quota.window.num: int = 11, 1..
-    The number of samples for the rate of copying to tiered storage.
+    The number of time windows over which Kafka measures the rate of copying to tiered storage.
 remote.log.manager.copy.quota.window.size.seconds: int = 1, 1..
-    The length of each sample for the rate of copying to tiered storage.
+    The length of each time window in which Kafka measures the rate of copying to tiered storage.
 remote.log.manager.expiration.thread.pool.size: int = 10, 1.., cluster-wide
     The number of threads that delete expired segments from tiered storage.
 remote.log.manager.fetch.max.bytes.per.second: long = 9223372036854775807, 1.., cluster-wide
     The limit on the rate at which data is read from tiered storage.
 remote.log.manager.fetch.quota.window.num: int = 11, 1..
-    The number of samples for the rate of reading from tiered storage.
+    The number of time windows over which Kafka measures the rate of reading from tiered storage.
 remote.log.manager.fetch.quota.window.size.seconds: int = 1, 1..
-    The length of each sample for the rate of reading from tiered storage.
+    The length of each time window in which Kafka measures the rate of reading from tiered storage.
 remote.log.manager.follower.thread.pool.size: int = 2, 1.., cluster-wide
     The number of threads for the tiered storage tasks of follower replicas.
 remote.log.manager.task.interval.ms: long = 30000, 1..
     How often Kafka checks for segments to copy to or delete from tiered storage.
 remote.log.manager.thread.pool.size: int = 2, 1..
-    The general size of the thread pool for tiered storage tasks.
+    The size of the thread pool for tiered storage tasks.
 remote.log.metadata.custom.metadata.max.bytes: int = 128, 0..
     The size limit for the metadata that a tiered storage plugin attaches to a segment.
 remote.log.metadata.manager.class.name: string = \

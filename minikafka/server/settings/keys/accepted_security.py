@@ -5,16 +5,16 @@ from typing import Final
 TABLE: Final = """\
 principal.builder.class: class = \
 org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder, per-broker
-    The class that derives a principal from a connection. The node fails at startup unless it is one
-    of Kafka's built-in classes.
+    The class that derives a principal from a connection. The node fails at startup unless the value
+    names one of Kafka's built-in classes that minikafka implements.
 security.providers: string = null, relied_upon
     Additional Java security providers. They do not apply to minikafka.
 sasl.client.callback.handler.class: class = null
-    The class that supplies this node's SASL credentials. The node fails at startup unless it is one
-    of Kafka's built-in classes.
+    The class that supplies this node's SASL credentials. The node fails at startup unless the value
+    names one of Kafka's built-in classes that minikafka implements.
 sasl.login.class: class = null
-    The class that performs this node's SASL login. The node fails at startup unless it is one of
-    Kafka's built-in classes.
+    The class that performs this node's SASL login. The node fails at startup unless the value names
+    one of Kafka's built-in classes that minikafka implements.
 sasl.login.connect.timeout.ms: int = null
     How long Kafka waits for a connection to the OAuth provider.
 sasl.login.read.timeout.ms: int = null
@@ -67,14 +67,14 @@ sasl.oauthbearer.assertion.template.file: string = null
     A file with additional claims and headers for OAuth client assertions.
 sasl.oauthbearer.jwt.retriever.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
-    The class that fetches OAuth tokens. The node fails at startup unless it is one of Kafka's
-    built-in classes.
+    The class that fetches OAuth tokens. The node fails at startup unless the value names one of
+    Kafka's built-in classes that minikafka implements.
 sasl.oauthbearer.jwt.validator.class: class = \
 org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
-    The class that validates OAuth tokens. The node fails at startup unless it is one of Kafka's
-    built-in classes.
+    The class that validates OAuth tokens. The node fails at startup unless the value names one of
+    Kafka's built-in classes that minikafka implements.
 sasl.oauthbearer.scope.claim.name: string = scope
-    The name of the token claim that contains the scope.
+    The name of the claim in an OAuth token that contains the scope.
 ssl.engine.factory.class: class = null, per-broker
     A Java class that creates TLS engines. minikafka cannot load Java classes.
 ssl.keymanager.algorithm: string = SunX509, per-broker

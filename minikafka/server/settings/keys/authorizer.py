@@ -15,23 +15,25 @@ class AuthorizerSettings(Declared):
         "authorizer.class.name",
         "",
         kind=STRING,
-        doc=f"Set this to {STANDARD_AUTHORIZER} to check every request against the ACLs. If it is "
-        "empty, all requests are allowed. With any other class the node fails at startup.",
+        doc=f"Set this to {STANDARD_AUTHORIZER} to check every request against the ACLs. If the "
+        "value is empty, all requests are allowed. If the value names any other class, the node "
+        "fails at startup.",
     )
     super_users = setting(
         "super.users",
         "",
         kind=STRING,
         internal=True,
-        doc="The principals that are allowed everything, separated by semicolons, as in "
-        "User:admin;User:broker. Include the principals of the nodes themselves.",
+        doc="The principals that may perform any operation regardless of ACLs. Separate them "
+        'with semicolons, as in "User:admin;User:broker". Include the principals as which '
+        "the nodes authenticate to each other.",
     )
     allow_everyone_if_no_acl_found = setting(
         "allow.everyone.if.no.acl.found",
         False,
         kind=BOOLEAN,
         internal=True,
-        doc="Whether every user may access a resource that has no ACLs for any user.",
+        doc="Whether all users may access a resource to which no ACL applies.",
     )
 
 

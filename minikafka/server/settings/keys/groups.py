@@ -48,7 +48,8 @@ class GroupSettings(Declared):
         check=lambda protocols: (
             None if "classic" in protocols else "Disabling the 'classic' protocol is not supported."
         ),
-        doc="The group protocols that the coordinator enables. The list must include classic.",
+        doc="The group protocols that the group coordinator enables. The list must include "
+        '"classic".',
     )
     group_consumer_assignors = setting(
         "group.consumer.assignors",
@@ -56,16 +57,18 @@ class GroupSettings(Declared):
         kind=LIST,
         allow_empty=False,
         one_of=("uniform", "range", *CONSUMER_ASSIGNOR_CLASSES),
-        doc="The server-side assignors that consumer groups (KIP-848) can use. The first one is "
-        "the default.",
+        doc="The server-side assignors that consumer groups (KIP-848) can use. The first "
+        "assignor in the list is the default.",
     )
     group_consumer_migration_policy = setting(
         "group.consumer.migration.policy",
         "bidirectional",
         kind=STRING,
         check=one_of_any_case("DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"),
-        doc="The directions in which a group with members can switch between the classic and the "
-        "consumer protocol (KIP-848): upgrade, downgrade, bidirectional or disabled.",
+        doc="Whether a group that has members can switch between the classic protocol and the "
+        'consumer protocol (KIP-848). "upgrade" allows a switch to the consumer protocol, '
+        '"downgrade" allows a switch to the classic protocol, "bidirectional" allows both, '
+        'and "disabled" allows neither.',
     )
     group_consumer_session_timeout_ms = setting(
         "group.consumer.session.timeout.ms",
@@ -80,14 +83,14 @@ class GroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for consumer.session.timeout.ms.",
+        doc="The smallest value allowed for the group config consumer.session.timeout.ms.",
     )
     group_consumer_max_session_timeout_ms = setting(
         "group.consumer.max.session.timeout.ms",
         60000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for consumer.session.timeout.ms.",
+        doc="The largest value allowed for the group config consumer.session.timeout.ms.",
     )
     group_consumer_heartbeat_interval_ms = setting(
         "group.consumer.heartbeat.interval.ms",
@@ -101,14 +104,14 @@ class GroupSettings(Declared):
         5000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for consumer.heartbeat.interval.ms.",
+        doc="The smallest value allowed for the group config consumer.heartbeat.interval.ms.",
     )
     group_consumer_max_heartbeat_interval_ms = setting(
         "group.consumer.max.heartbeat.interval.ms",
         15000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for consumer.heartbeat.interval.ms.",
+        doc="The largest value allowed for the group config consumer.heartbeat.interval.ms.",
     )
     group_consumer_max_size = setting(
         "group.consumer.max.size",
@@ -131,14 +134,14 @@ class GroupSettings(Declared):
         0,
         kind=INT,
         at_least=0,
-        doc="The smallest value that a group can set for consumer.assignment.interval.ms.",
+        doc="The smallest value allowed for the group config consumer.assignment.interval.ms.",
     )
     group_consumer_max_assignment_interval_ms = setting(
         "group.consumer.max.assignment.interval.ms",
         15000,
         kind=INT,
         at_least=0,
-        doc="The largest value that a group can set for consumer.assignment.interval.ms.",
+        doc="The largest value allowed for the group config consumer.assignment.interval.ms.",
     )
     offset_metadata_max_bytes = setting(
         "offset.metadata.max.bytes",
@@ -173,23 +176,23 @@ class GroupSettings(Declared):
         50,
         kind=INT,
         at_least=1,
-        doc="The number of partitions of __consumer_offsets. It applies only when that topic is "
-        "created.",
+        doc="The number of partitions of the internal topic __consumer_offsets. Changing this "
+        "setting has no effect once the topic exists.",
     )
     offsets_topic_replication_factor = setting(
         "offsets.topic.replication.factor",
         3,
         kind=SHORT,
         at_least=1,
-        doc="The replication factor of __consumer_offsets. The topic is not created until this "
-        "many brokers are available.",
+        doc="The replication factor of the internal topic __consumer_offsets. The topic is not "
+        "created until this many brokers are available.",
     )
     offsets_topic_segment_bytes = setting(
         "offsets.topic.segment.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="The segment size of __consumer_offsets.",
+        doc="The segment size in bytes of the internal topic __consumer_offsets.",
     )
     offsets_topic_compression_codec = setting(
         "offsets.topic.compression.codec",
@@ -197,6 +200,6 @@ class GroupSettings(Declared):
         kind=INT,
         at_least=0,
         at_most=4,
-        doc="The compression codec of __consumer_offsets: 0 is none, 1 gzip, 2 snappy, 3 lz4 and 4 "
-        "zstd.",
+        doc="The compression codec of the internal topic __consumer_offsets: 0 means no "
+        "compression, 1 is gzip, 2 is snappy, 3 is lz4 and 4 is zstd.",
     )

@@ -133,64 +133,68 @@ class ListenerSettings(Declared):
         allow_empty=False,
         dynamic="per-broker",
         doc="The sockets to listen on, each as NAME://host:port. An empty host or 0.0.0.0 means "
-        "all interfaces, and port 0 picks a free port. A name that is not a security protocol "
-        "needs an entry in listener.security.protocol.map. On a running broker, changes to "
-        "client listeners take effect and are advertised immediately. Changes to controller "
-        "listeners need a restart.",
+        "all interfaces, and port 0 picks a free port. A listener whose name is not the "
+        "name of a security protocol needs an entry in listener.security.protocol.map. On a "
+        "running broker, changes to client listeners take effect and are advertised "
+        "immediately. Changes to controller listeners need a restart.",
     )
     advertised_listeners = filled(
         "advertised.listeners",
         kind=LISTENERS,
         allow_empty=False,
-        doc="The addresses that clients and other nodes receive in metadata. If the key is not "
-        "set, a listener is advertised with its own host. A listener without a host is "
-        "advertised to each client as the address to which that client connected.",
+        doc="The addresses that clients and other nodes receive in metadata. If this setting is "
+        "not configured, each listener is advertised with the host that it has in the "
+        '"listeners" setting. If a listener has no host there, each client receives the '
+        "address to which that client connected.",
     )
     listener_security_protocol_map = setting(
         "listener.security.protocol.map",
         DEFAULT_PROTOCOL_MAP,
         kind=STRING,
         dynamic="per-broker",
-        doc="The security protocol of each listener, as NAME:PROTOCOL pairs. If the key is not "
-        "set, controller listeners use PLAINTEXT as long as no listener uses another protocol.",
+        doc="The security protocol of each listener, as NAME:PROTOCOL pairs. If this setting is "
+        "not configured, controller listeners use PLAINTEXT as long as no listener uses "
+        "another protocol.",
     )
     inter_broker_listener_name = filled(
         "inter.broker.listener.name",
         kind=STRING,
-        doc="The listener that brokers use to replicate from each other. It defaults to the "
-        "listener that is named after security.inter.broker.protocol. Set only one of the two "
-        "keys.",
+        doc="The listener that brokers use to replicate from each other. The default is the "
+        "listener whose name is the value of security.inter.broker.protocol. Do not "
+        "configure both settings.",
     )
     security_inter_broker_protocol = setting(
         "security.inter.broker.protocol",
         "PLAINTEXT",
         kind=STRING,
         one_of=SECURITY_PROTOCOLS,
-        doc="The security protocol between brokers, if inter.broker.listener.name is not set.",
+        doc="The security protocol that brokers use to connect to each other. It applies only "
+        "if inter.broker.listener.name is not set.",
     )
     controller_listener_names = filled(
         "controller.listener.names",
         kind=LIST,
         required=True,
         allow_empty=False,
-        doc="The names of the controller listeners. A broker uses the first one to connect to the "
-        "controllers. A controller listens on all of them.",
+        doc="The names of the controller listeners. A broker uses the first listener in the "
+        "list to connect to the controllers. A controller listens on all of them.",
     )
     socket_request_max_bytes = setting(
         "socket.request.max.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="The size limit for a request. The node closes a connection that announces a larger "
-        "request.",
+        doc="The maximum size of a request in bytes. If a request's size prefix is larger, the "
+        "node closes the connection.",
     )
     queued_max_request_bytes = setting(
         "queued.max.request.bytes",
         QUEUED_REQUEST_BYTES,
         kind=LONG,
-        doc="The limit on the total size of requests that were received but not yet answered. At "
-        "the limit, the node stops reading from connections. -1 means no limit, which is "
-        "Kafka's default. minikafka's default is 256 MiB.",
+        doc="The limit on the total size of requests that were received but not yet answered. "
+        "At the limit, the node stops reading from connections. In Kafka, the default is "
+        "-1, which means no limit. minikafka always has a limit, and uses 256 MiB if the "
+        "value is 0 or negative.",
     )
     queued_max_requests = setting(
         "queued.max.requests",
@@ -214,9 +218,9 @@ class ListenerSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The maximum number of open connections to this broker. Further connections wait until "
-        "others close, except on the inter-broker listener. With the prefix "
-        "listener.name.NAME, the key limits one listener.",
+        doc="The maximum number of open connections to this broker. Further connections wait "
+        "until others close, except on the inter-broker listener. With the prefix "
+        '"listener.name.NAME.", this setting limits a single listener.',
     )
     max_connections_per_ip = setting(
         "max.connections.per.ip",
@@ -232,8 +236,8 @@ class ListenerSettings(Declared):
         MappingProxyType({}),
         kind=OVERRIDES,
         dynamic="cluster-wide",
-        doc="Limits for individual hosts that replace max.connections.per.ip, as comma-separated "
-        "host:count pairs.",
+        doc="Connection limits for individual hosts, as comma-separated host:count pairs. For "
+        "these hosts, they override max.connections.per.ip.",
     )
     max_connection_creation_rate = setting(
         "max.connection.creation.rate",
@@ -242,67 +246,74 @@ class ListenerSettings(Declared):
         at_least=0,
         dynamic="cluster-wide",
         doc="The average number of new connections per second that this broker accepts. Further "
-        "connections wait. With the prefix listener.name.NAME, the key limits one listener.",
+        'connections wait. With the prefix "listener.name.NAME.", this setting limits a '
+        "single listener.",
     )
     quota_window_num = setting(
         "quota.window.num",
         11,
         kind=INT,
         at_least=1,
-        doc="The number of samples from which the broker computes rates for client quotas and "
-        "connection limits.",
+        doc="The number of time windows over which the broker measures rates for client quotas "
+        "and connection limits.",
     )
     quota_window_size_seconds = setting(
         "quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,
-        doc="The length of each sample for client quotas and connection limits.",
+        doc="The length of each time window in which the broker measures rates for client "
+        "quotas and connection limits.",
     )
     controller_quota_window_num = setting(
         "controller.quota.window.num",
         11,
         kind=INT,
         at_least=1,
-        doc="The number of samples over which a client can accumulate unused "
-        "controller_mutation_rate quota.",
+        doc="The number of time windows over which a client can save up unused "
+        "controller_mutation_rate quota. That quota limits how fast the client can create "
+        "and delete partitions.",
     )
     controller_quota_window_size_seconds = setting(
         "controller.quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,
-        doc="The length of each sample for the controller_mutation_rate quota.",
+        doc="The length of each time window in which usage of the controller_mutation_rate "
+        "quota is measured.",
     )
     socket_listen_backlog_size = setting(
         "socket.listen.backlog.size",
         50,
         kind=INT,
         at_least=1,
-        doc="The number of connections that the kernel queues until the node accepts them. If the "
-        "key is not set, minikafka uses 4096 or the system's limit.",
+        doc="The number of connections that the kernel queues until the node accepts them. If "
+        "this setting is not configured, minikafka uses 4096, or the operating system's "
+        "limit if that is lower.",
     )
     socket_send_buffer_bytes = setting(
         "socket.send.buffer.bytes",
         102400,
         kind=INT,
-        doc="The SO_SNDBUF size of accepted connections. If the key is not set or is -1, minikafka "
-        "uses the system's default.",
+        doc="The size of the socket send buffer (SO_SNDBUF) for connections that the node "
+        "accepts. If this setting is not configured or is -1, minikafka uses the system's "
+        "default.",
     )
     socket_receive_buffer_bytes = setting(
         "socket.receive.buffer.bytes",
         102400,
         kind=INT,
-        doc="The SO_RCVBUF size of accepted connections. If the key is not set or is -1, minikafka "
-        "uses the system's default.",
+        doc="The size of the socket receive buffer (SO_RCVBUF) for connections that the node "
+        "accepts. If this setting is not configured or is -1, minikafka uses the system's "
+        "default.",
     )
     connection_failed_authentication_delay_ms = setting(
         "connection.failed.authentication.delay.ms",
         100,
         kind=INT,
         at_least=0,
-        doc="How long the node delays its response to a failed authentication. It must be less "
-        "than connections.max.idle.ms.",
+        doc="How long the node delays its response to a failed authentication. The delay must "
+        "be less than connections.max.idle.ms.",
     )
     connections_max_reauth_ms = setting(
         "connections.max.reauth.ms",
@@ -315,8 +326,8 @@ class ListenerSettings(Declared):
         "early.start.listeners",
         kind=LIST,
         acted_upon=False,
-        doc="The listeners that Kafka opens before it has loaded the ACLs. minikafka always does "
-        "this for the controller listeners.",
+        doc="The listeners that Kafka opens before it has loaded the ACLs. minikafka always "
+        "opens the controller listeners at that early stage.",
     )
     minikafka_send_path = setting(
         "minikafka.send.path",
@@ -324,15 +335,16 @@ class ListenerSettings(Declared):
         kind=STRING,
         one_of=("auto", "write", "sendfile", "pipe"),
         internal=True,
-        doc="How the broker sends fetched data. With write, it reads the file and writes to the "
-        "socket. With sendfile, the kernel copies the data. With auto or pipe, the broker "
-        "chooses by size.",
+        doc='How the broker sends fetched data. With "write", the broker reads the log file and '
+        'writes the data to the socket. With "sendfile", the kernel copies the data. With '
+        '"auto" or "pipe", the broker chooses one of these methods based on the size of the '
+        "response.",
     )
     minikafka_uvloop_enable = setting(
         "minikafka.uvloop.enable",
         True,
         kind=BOOLEAN,
         internal=True,
-        doc="Whether the node runs on uvloop if that is installed. Otherwise it uses asyncio's "
-        "default event loop.",
+        doc="Whether the node uses the uvloop event loop. If this setting is false or uvloop is "
+        "not installed, the node uses asyncio's default event loop.",
     )

@@ -32,8 +32,8 @@ class LogSettings(Declared):
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.roll.hours",),
-        doc="The broker starts a new segment when the active segment reaches this age. It defaults "
-        "to log.roll.hours.",
+        doc="The broker starts a new segment when the active segment reaches this age. The "
+        "default comes from log.roll.hours.",
     )
     log_roll_hours = setting(
         "log.roll.hours",
@@ -47,15 +47,17 @@ class LogSettings(Declared):
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.roll.jitter.hours",),
-        doc="The upper limit of a random amount that is subtracted from log.roll.ms. It defaults "
-        "to log.roll.jitter.hours.",
+        doc="The maximum random time that is subtracted from log.roll.ms, so that partitions do "
+        "not all start a new segment at the same moment. The default comes from "
+        "log.roll.jitter.hours.",
     )
     log_roll_jitter_hours = setting(
         "log.roll.jitter.hours",
         0,
         kind=INT,
         at_least=0,
-        doc="The limit of the random roll jitter in hours. It applies if log.roll.jitter.ms is not "
+        doc="The maximum random time, in hours, that is subtracted from the age at which the "
+        "broker starts a new segment. This setting applies if log.roll.jitter.ms is not "
         "set.",
     )
     log_retention_ms = filled(
@@ -63,28 +65,30 @@ class LogSettings(Declared):
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.retention.minutes", "log.retention.hours"),
-        doc="The broker deletes a segment when its newest record is older than this. -1 means no "
-        "limit. It defaults to log.retention.minutes, and then to log.retention.hours.",
+        doc="The broker deletes a segment when the segment's newest record is older than this "
+        "many milliseconds. -1 means no limit. The default comes from log.retention.minutes "
+        "if that is set, and otherwise from log.retention.hours.",
     )
     log_retention_minutes = optional(
         "log.retention.minutes",
         kind=INT,
-        doc="The retention time in minutes. It applies if log.retention.ms is not set.",
+        doc="How many minutes the broker keeps records before it deletes them. This setting "
+        "applies if log.retention.ms is not set.",
     )
     log_retention_hours = setting(
         "log.retention.hours",
         168,
         kind=INT,
-        doc="The retention time in hours. It applies if neither log.retention.ms nor "
-        "log.retention.minutes is set.",
+        doc="How many hours the broker keeps records before it deletes them. This setting "
+        "applies if neither log.retention.ms nor log.retention.minutes is set.",
     )
     log_retention_bytes = setting(
         "log.retention.bytes",
         -1,
         kind=LONG,
         dynamic="cluster-wide",
-        doc="The broker deletes a partition's oldest segments while its log is larger than this. "
-        "-1 means no limit.",
+        doc="The broker deletes a partition's oldest segments while the partition's log is "
+        "larger than this many bytes. -1 means no limit.",
     )
     log_retention_check_interval_ms = setting(
         "log.retention.check.interval.ms",
@@ -99,7 +103,8 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         internal=True,
-        doc="How long after startup the broker first checks retention and writes recovery points.",
+        doc="How long after startup the broker first checks the logs' retention limits and "
+        "saves the offsets at which log recovery would start.",
     )
     log_cleanup_policy = setting(
         "log.cleanup.policy",
@@ -107,8 +112,9 @@ class LogSettings(Declared):
         kind=LIST,
         one_of=CLEANUP_POLICIES,
         dynamic="cluster-wide",
-        doc="How old data is removed by default. The policy delete removes segments by age and "
-        "size, and compact keeps the latest record for each key. The list can contain both.",
+        doc='The default policy for removing old data from topics. "delete" removes segments '
+        'that exceed the retention time or size. "compact" keeps the latest record for each '
+        "record key. The list can contain both policies.",
     )
     log_index_size_max_bytes = setting(
         "log.index.size.max.bytes",
@@ -150,16 +156,16 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=1,
         dynamic="cluster-wide",
-        doc="The broker calls fsync on a log after this many records. By default it relies on "
-        "replication for durability instead.",
+        doc="The broker calls fsync on a log each time this many records have been appended. By "
+        "default the broker relies on replication for durability instead.",
     )
     log_flush_interval_ms = filled(
         "log.flush.interval.ms",
         kind=LONG,
         dynamic="cluster-wide",
         synonyms=("log.flush.scheduler.interval.ms",),
-        doc="The longest time that the broker waits before it calls fsync on new records. It "
-        "defaults to log.flush.scheduler.interval.ms.",
+        doc="The longest time that the broker waits before it calls fsync on new records. The "
+        "default comes from log.flush.scheduler.interval.ms.",
     )
     log_flush_scheduler_interval_ms = setting(
         "log.flush.scheduler.interval.ms",
@@ -172,16 +178,16 @@ class LogSettings(Declared):
         60000,
         kind=INT,
         at_least=0,
-        doc="How often the broker saves each log's flushed offset as the point at which recovery "
-        "starts.",
+        doc="How often the broker saves the offset up to which each log has been flushed. After "
+        "a crash, log recovery starts at that offset.",
     )
     log_flush_start_offset_checkpoint_interval_ms = setting(
         "log.flush.start.offset.checkpoint.interval.ms",
         60000,
         kind=INT,
         at_least=0,
-        doc="How often the broker saves each log's start offset. DeleteRecords saves it "
-        "immediately.",
+        doc="How often the broker saves each log's start offset. After a DeleteRecords request, "
+        "the broker saves the start offset immediately.",
     )
     log_message_timestamp_type = setting(
         "log.message.timestamp.type",
@@ -189,8 +195,9 @@ class LogSettings(Declared):
         kind=STRING,
         one_of=TIMESTAMP_TYPES,
         dynamic="cluster-wide",
-        doc="With CreateTime, records keep the producer's timestamp. With LogAppendTime, the "
-        "broker sets the timestamp when it appends them.",
+        doc='Which timestamp records get. With "CreateTime", records keep the producer\'s '
+        'timestamp. With "LogAppendTime", the broker sets the timestamp when it appends the '
+        "records.",
     )
     log_message_timestamp_before_max_ms = setting(
         "log.message.timestamp.before.max.ms",
@@ -198,7 +205,8 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The broker rejects records whose timestamp is more than this far in the past.",
+        doc="The broker rejects records whose timestamp is more than this many milliseconds in "
+        "the past.",
     )
     log_message_timestamp_after_max_ms = setting(
         "log.message.timestamp.after.max.ms",
@@ -206,7 +214,8 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The broker rejects records whose timestamp is more than this far in the future.",
+        doc="The broker rejects records whose timestamp is more than this many milliseconds in "
+        "the future.",
     )
     log_cleaner_enable = setting(
         "log.cleaner.enable",
@@ -234,14 +243,15 @@ class LogSettings(Declared):
         0.9,
         kind=DOUBLE,
         dynamic="cluster-wide",
-        doc="The fraction of the log cleaner's key map that may be filled.",
+        doc="How full the log cleaner's map of record keys may become, as a fraction of the "
+        "map's capacity.",
     )
     log_cleaner_io_max_bytes_per_second = setting(
         "log.cleaner.io.max.bytes.per.second",
         1.7976931348623157e308,
         kind=DOUBLE,
         dynamic="cluster-wide",
-        doc="The limit on the rate at which the log cleaner reads and writes.",
+        doc="The maximum number of bytes per second that the log cleaner reads and writes.",
     )
     log_cleaner_threads = setting(
         "log.cleaner.threads",
@@ -260,8 +270,8 @@ class LogSettings(Declared):
         at_least=0,
         at_most=1,
         dynamic="cluster-wide",
-        doc="A log becomes eligible for compaction when this fraction of it has not been compacted "
-        "yet.",
+        doc="A log becomes eligible for compaction when this fraction of the log has not been "
+        "compacted yet.",
     )
     log_cleaner_delete_retention_ms = setting(
         "log.cleaner.delete.retention.ms",
@@ -277,7 +287,7 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=0,
         dynamic="cluster-wide",
-        doc="Compaction does not remove records that are younger than this.",
+        doc="Compaction does not remove records that are younger than this many milliseconds.",
     )
     log_cleaner_max_compaction_lag_ms = setting(
         "log.cleaner.max.compaction.lag.ms",
@@ -285,8 +295,8 @@ class LogSettings(Declared):
         kind=LONG,
         at_least=1,
         dynamic="cluster-wide",
-        doc="A log becomes eligible for compaction when it has uncompacted records that are older "
-        "than this.",
+        doc="A log becomes eligible for compaction when it has uncompacted records that are "
+        "older than this many milliseconds.",
     )
     compression_type = setting(
         "compression.type",
@@ -294,8 +304,8 @@ class LogSettings(Declared):
         kind=STRING,
         one_of=COMPRESSION_TYPES,
         dynamic="cluster-wide",
-        doc="The codec with which the broker stores batches. The value producer keeps the codec "
-        "that the producer used.",
+        doc="The compression codec with which the broker stores record batches. If the value is "
+        '"producer", the broker keeps the codec that the producer used.',
     )
     compression_gzip_level = setting(
         "compression.gzip.level",
@@ -303,8 +313,8 @@ class LogSettings(Declared):
         kind=INT,
         check=gzip_level_reason,
         dynamic="cluster-wide",
-        doc="The level from 1 to 9 that the broker uses if compression.type is gzip. -1 selects "
-        "zlib's default.",
+        doc="The compression level, from 1 to 9, that the broker uses if compression.type is "
+        '"gzip". The value -1 selects zlib\'s default level.',
     )
     compression_lz4_level = setting(
         "compression.lz4.level",
@@ -313,7 +323,7 @@ class LogSettings(Declared):
         at_least=1,
         at_most=17,
         dynamic="cluster-wide",
-        doc="The level that the broker uses if compression.type is lz4.",
+        doc='The compression level that the broker uses if compression.type is "lz4".',
     )
     compression_zstd_level = setting(
         "compression.zstd.level",
@@ -322,7 +332,7 @@ class LogSettings(Declared):
         at_least=-131072,
         at_most=22,
         dynamic="cluster-wide",
-        doc="The level that the broker uses if compression.type is zstd.",
+        doc='The compression level that the broker uses if compression.type is "zstd".',
     )
     message_max_bytes = setting(
         "message.max.bytes",
@@ -330,8 +340,8 @@ class LogSettings(Declared):
         kind=INT,
         at_least=0,
         dynamic="cluster-wide",
-        doc="The size of the largest record batch that the broker accepts, including the batch's "
-        "12 bytes of log overhead.",
+        doc="The size of the largest record batch that the broker accepts, including the 12 "
+        "bytes of the batch's offset and length fields.",
     )
     num_recovery_threads_per_data_dir = setting(
         "num.recovery.threads.per.data.dir",

@@ -64,32 +64,35 @@ class QuorumSettings(Declared):
         "controller.quorum.auto.join.enable",
         False,
         kind=BOOLEAN,
-        doc="Whether a controller adds itself to the voters of a dynamic quorum. After losing its "
-        "disk, it also replaces its old voter entry (KIP-1186).",
+        doc="Whether a controller adds itself to the voters of a dynamic quorum. A controller "
+        "that has lost its disk also replaces its old entry in the set of voters "
+        "(KIP-1186).",
     )
     controller_quorum_election_timeout_ms = setting(
         "controller.quorum.election.timeout.ms",
         1000,
         kind=INT,
         at_least=0,
-        doc="How long a candidate waits for votes before it starts another election.",
+        doc="How long a candidate for leader of the metadata quorum waits for votes before it "
+        "starts another election.",
     )
     controller_quorum_election_backoff_max_ms = setting(
         "controller.quorum.election.backoff.max.ms",
         1000,
         kind=INT,
         at_least=0,
-        doc="The upper limit of the random delay after a lost election, which keeps candidates "
-        "from colliding again.",
+        doc="The maximum random time that a controller waits after it has lost an election. The "
+        "delay makes it unlikely that several controllers start the next election at the "
+        "same moment.",
     )
     controller_quorum_fetch_timeout_ms = setting(
         "controller.quorum.fetch.timeout.ms",
         2000,
         kind=INT,
         at_least=0,
-        doc="A voter starts an election if it could not fetch from the leader for this long. The "
-        "timeout also makes a leader resign when a majority of the voters has stopped "
-        "fetching.",
+        doc="A voter of the metadata quorum starts an election if it has been unable to fetch "
+        "from the leader for this long. The timeout also makes a leader resign when a "
+        "majority of the voters has stopped fetching.",
     )
     controller_quorum_request_timeout_ms = setting(
         "controller.quorum.request.timeout.ms",
@@ -112,9 +115,9 @@ class QuorumSettings(Declared):
         kind=INT,
         at_least=0,
         acted_upon=False,
-        doc="How long Kafka's leader collects records before it writes them to the metadata log. "
-        "minikafka writes immediately, and records that arrive during an fsync share the next "
-        "one.",
+        doc="How long Kafka's active controller collects records before it writes them to the "
+        "metadata log. minikafka writes immediately, and records that arrive during an "
+        "fsync are flushed together by the next fsync.",
     )
     controller_quorum_fetch_max_bytes = setting(
         "controller.quorum.fetch.max.bytes",
@@ -161,15 +164,16 @@ class QuorumSettings(Declared):
         3600000,
         kind=LONG,
         at_least=0,
-        doc="A node writes a metadata snapshot after this time if the metadata has changed. With "
-        "0, only the size limit triggers snapshots.",
+        doc="A node writes a metadata snapshot after this much time if the metadata has "
+        "changed. If the value is 0, only metadata.log.max.record.bytes.between.snapshots "
+        "triggers snapshots.",
     )
     metadata_max_retention_bytes = setting(
         "metadata.max.retention.bytes",
         104857600,
         kind=LONG,
-        doc="When the metadata log and its snapshots together exceed this size, the node deletes "
-        "the oldest of them.",
+        doc="When the metadata log and its snapshots together exceed this size, the node "
+        "deletes the oldest segments and snapshots.",
     )
     metadata_max_retention_ms = setting(
         "metadata.max.retention.ms",
@@ -183,6 +187,6 @@ class QuorumSettings(Declared):
         500,
         kind=INT,
         at_least=0,
-        doc="The active controller appends a no-op record after this much idle time, so that all "
-        "nodes can see that it is alive. 0 disables these records.",
+        doc="The active controller appends a no-op record after this much idle time, so that "
+        "all nodes can see that the controller is alive. 0 disables these records.",
     )

@@ -43,15 +43,17 @@ class ReplicationSettings(Declared):
         1048576,
         kind=INT,
         at_least=0,
-        doc="The number of bytes that a follower requests per partition. A larger first batch is "
-        "still returned. If the key is not set, followers fetch large batches four at a time, "
-        "up to 4 MiB.",
+        doc="The maximum number of bytes that a follower requests per partition in one fetch. "
+        "The leader returns the first batch even if that batch is larger. If this setting "
+        "is not configured, a follower raises the limit for a partition with large batches "
+        "so that four batches fit, but not above 4 MiB.",
     )
     replica_fetch_min_bytes = setting(
         "replica.fetch.min.bytes",
         1,
         kind=INT,
-        doc="The leader delays a follower's fetch until this many bytes are available.",
+        doc="The leader delays its response to a follower's fetch until this many bytes are "
+        "available or replica.fetch.wait.max.ms has passed.",
     )
     replica_fetch_response_max_bytes = setting(
         "replica.fetch.response.max.bytes",
@@ -64,16 +66,16 @@ class ReplicationSettings(Declared):
         "replica.fetch.wait.max.ms",
         500,
         kind=INT,
-        doc="The longest time that the leader delays a follower's fetch to reach "
-        "replica.fetch.min.bytes.",
+        doc="The longest time that the leader delays its response to a follower's fetch while "
+        "fewer than replica.fetch.min.bytes are available.",
     )
     replica_fetch_backoff_ms = setting(
         "replica.fetch.backoff.ms",
         1000,
         kind=INT,
         at_least=0,
-        doc="How long a follower stops fetching a partition, or from a leader, after repeated "
-        "errors.",
+        doc="The longest time that a follower waits before it retries a failed fetch. The wait "
+        "starts shorter and grows with each consecutive error.",
     )
     replica_socket_timeout_ms = setting(
         "replica.socket.timeout.ms",
@@ -86,7 +88,8 @@ class ReplicationSettings(Declared):
         65536,
         kind=INT,
         acted_upon=False,
-        doc="The SO_RCVBUF size of a Kafka follower's connection to its leader.",
+        doc="The size of the socket receive buffer (SO_RCVBUF) for a Kafka follower's "
+        "connection to its leader.",
     )
     num_replica_fetchers = setting(
         "num.replica.fetchers",
@@ -103,8 +106,8 @@ class ReplicationSettings(Declared):
         at_least=0,
         dynamic="cluster-wide",
         internal=True,
-        doc="The rate in bytes per second at which this broker sends data of throttled replicas as "
-        "their leader.",
+        doc="The maximum number of bytes per second that this broker, as a leader, sends to "
+        "followers for throttled replicas.",
     )
     follower_replication_throttled_rate = setting(
         "follower.replication.throttled.rate",
@@ -113,15 +116,15 @@ class ReplicationSettings(Declared):
         at_least=0,
         dynamic="cluster-wide",
         internal=True,
-        doc="The rate in bytes per second at which this broker fetches data for throttled replicas "
-        "as their follower.",
+        doc="The maximum number of bytes per second that this broker, as a follower, fetches "
+        "for throttled replicas.",
     )
     replication_quota_window_num = setting(
         "replication.quota.window.num",
         11,
         kind=INT,
         at_least=1,
-        doc="The number of samples from which the broker computes the rate of throttled "
+        doc="The number of time windows over which the broker measures the rate of throttled "
         "replication.",
     )
     replication_quota_window_size_seconds = setting(
@@ -129,7 +132,8 @@ class ReplicationSettings(Declared):
         1,
         kind=INT,
         at_least=1,
-        doc="The length of each sample for the rate of throttled replication.",
+        doc="The length of each time window in which the broker measures the rate of throttled "
+        "replication.",
     )
     replica_alter_log_dirs_io_max_bytes_per_second = setting(
         "replica.alter.log.dirs.io.max.bytes.per.second",
@@ -146,28 +150,29 @@ class ReplicationSettings(Declared):
         11,
         kind=INT,
         at_least=1,
-        doc="The number of samples from which the broker computes the rate of copying between log "
-        "directories.",
+        doc="The number of time windows over which the broker measures the rate of copying "
+        "replicas between log directories.",
     )
     alter_log_dirs_replication_quota_window_size_seconds = setting(
         "alter.log.dirs.replication.quota.window.size.seconds",
         1,
         kind=INT,
         at_least=1,
-        doc="The length of each sample for the rate of copying between log directories.",
+        doc="The length of each time window in which the broker measures the rate of copying "
+        "replicas between log directories.",
     )
     replica_high_watermark_checkpoint_interval_ms = setting(
         "replica.high.watermark.checkpoint.interval.ms",
         5000,
         kind=LONG,
-        doc="How often the broker saves the high watermarks to disk.",
+        doc="How often the broker saves the high watermarks of its partitions to disk.",
     )
     replica_selector_class = optional(
         "replica.selector.class",
         kind=STRING,
         check=_selector_reason,
         doc=f"Set this to {RACK_AWARE} to let consumers read from a replica in their own rack "
-        "(KIP-392). If the key is not set, consumers read from the leader.",
+        "(KIP-392). If this setting is not configured, consumers read from the leader.",
     )
     fetch_max_bytes = setting(
         "fetch.max.bytes",

@@ -113,8 +113,9 @@ class SaslSettings(Declared):
         kind=PASSWORD,
         sensitive=True,
         dynamic="per-broker",
-        doc="The JAAS entry for one mechanism of one listener. The key needs the prefix "
-        "listener.name.NAME.MECHANISM, and it overrides the JAAS file in KAFKA_OPTS.",
+        doc="The JAAS login configuration for one SASL mechanism of one listener. This setting "
+        'needs the prefix "listener.name.NAME.MECHANISM.". It overrides the JAAS file that '
+        "KAFKA_OPTS names.",
     )
     sasl_server_max_receive_size = setting(
         "sasl.server.max.receive.size",
@@ -126,33 +127,35 @@ class SaslSettings(Declared):
         "sasl.server.callback.handler.class",
         kind=CLASS,
         doc="Set this to Kafka's OAuthBearerValidatorCallbackHandler to make the broker verify "
-        "signed tokens. The key needs the prefix listener.name.NAME.oauthbearer.",
+        "the signatures of OAuth tokens. This setting needs the prefix "
+        '"listener.name.NAME.oauthbearer.".',
     )
     sasl_login_callback_handler_class = optional(
         "sasl.login.callback.handler.class",
         kind=CLASS,
-        doc="Set this to Kafka's OAuthBearerLoginCallbackHandler to make this node fetch its own "
-        "tokens from the token endpoint. The key needs the prefix "
-        "listener.name.NAME.oauthbearer.",
+        doc="Set this to Kafka's OAuthBearerLoginCallbackHandler to make this node fetch its "
+        "own OAuth tokens from sasl.oauthbearer.token.endpoint.url. This setting needs the "
+        'prefix "listener.name.NAME.oauthbearer.".',
     )
     sasl_oauthbearer_jwks_endpoint_url = optional(
         "sasl.oauthbearer.jwks.endpoint.url",
         kind=STRING,
-        doc="The http:, https: or file: URL of the JSON Web Key Set that the broker uses to verify "
-        "tokens.",
+        doc="The http:, https: or file: URL of the JSON Web Key Set that the broker uses to "
+        "verify OAuth tokens.",
     )
     sasl_oauthbearer_jwks_endpoint_refresh_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
         3600000,
         kind=LONG,
-        doc="How often the broker reloads the JSON Web Key Set.",
+        doc="How often the broker reloads the JSON Web Key Set, which it uses to verify OAuth "
+        "tokens.",
     )
     sasl_oauthbearer_jwks_endpoint_retry_backoff_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         100,
         kind=LONG,
-        doc="The delay after the first failed attempt to load the JSON Web Key Set. It doubles "
-        "with each further attempt.",
+        doc="The delay after the first failed attempt to load the JSON Web Key Set. The delay "
+        "doubles with each further attempt.",
     )
     sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms = setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
@@ -171,20 +174,20 @@ class SaslSettings(Declared):
         "sasl.oauthbearer.expected.audience",
         (),
         kind=LIST,
-        doc="The broker accepts only tokens for one of these audiences. If the list is empty, a "
-        "token must not have an audience.",
+        doc='The audiences that the broker accepts in the "aud" claim of an OAuth token. If the '
+        "list is empty, the broker accepts only tokens without an audience.",
     )
     sasl_oauthbearer_expected_issuer = optional(
         "sasl.oauthbearer.expected.issuer",
         kind=STRING,
-        doc="The broker accepts only tokens from this issuer. If the key is not set, it accepts "
-        "any issuer.",
+        doc='The issuer that an OAuth token must name in its "iss" claim. If no issuer is '
+        "configured, the broker accepts tokens from any issuer.",
     )
     sasl_oauthbearer_sub_claim_name = setting(
         "sasl.oauthbearer.sub.claim.name",
         "sub",
         kind=STRING,
-        doc="The name of the token claim that contains the user name.",
+        doc="The name of the claim in an OAuth token that contains the user name.",
     )
     sasl_oauthbearer_token_endpoint_url = optional(
         "sasl.oauthbearer.token.endpoint.url",
@@ -194,28 +197,28 @@ class SaslSettings(Declared):
     sasl_oauthbearer_client_credentials_client_id = optional(
         "sasl.oauthbearer.client.credentials.client.id",
         kind=STRING,
-        doc="This node's client id at the token endpoint. It defaults to clientId in the JAAS "
-        "entry.",
+        doc="The client id that this node sends when it requests an OAuth token. The default is "
+        'the "clientId" option of the JAAS configuration.',
     )
     sasl_oauthbearer_client_credentials_client_secret = optional(
         "sasl.oauthbearer.client.credentials.client.secret",
         kind=PASSWORD,
         sensitive=True,
-        doc="This node's client secret at the token endpoint. It defaults to clientSecret in the "
-        "JAAS entry.",
+        doc="The client secret that this node sends when it requests an OAuth token. The "
+        'default is the "clientSecret" option of the JAAS configuration.',
     )
     sasl_oauthbearer_scope = optional(
         "sasl.oauthbearer.scope",
         kind=STRING,
-        doc="The scope that this node requests from the token endpoint. It defaults to scope in "
-        "the JAAS entry.",
+        doc="The scope that this node asks for when it requests an OAuth token. The default is "
+        'the "scope" option of the JAAS configuration.',
     )
     delegation_token_secret_key = optional(
         "delegation.token.secret.key",
         kind=PASSWORD,
         sensitive=True,
-        doc="The secret that signs delegation tokens, which must be the same on all nodes. Without "
-        "it, delegation tokens are disabled.",
+        doc="The secret with which delegation tokens are signed. All nodes must have the same "
+        "secret. If no secret is configured, delegation tokens are disabled.",
     )
     delegation_token_max_lifetime_ms = setting(
         "delegation.token.max.lifetime.ms",

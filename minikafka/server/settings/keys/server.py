@@ -30,22 +30,23 @@ class ServerSettings(Declared):
         allow_empty=False,
         one_of=("broker", "controller"),
         required=True,
-        doc="Whether this node is a broker, a controller or both. If the key is not set, the node "
-        "runs standalone with both roles.",
+        doc="Whether this node is a broker, a controller or both. If this setting is not "
+        "configured, the node runs standalone with both roles.",
     )
     node_id = filled(
         "node.id",
         kind=INT,
         at_least=0,
         required=True,
-        doc="The id of this node, which must be unique in the cluster. A standalone node defaults "
-        "to 1.",
+        doc="The id of this node, which must be unique in the cluster. For a standalone node, "
+        "the default is 1.",
     )
     broker_id = setting(
         "broker.id",
         -1,
         kind=INT,
-        doc="An older name for node.id. If both keys are set, they must have the same value.",
+        doc="An older name for node.id. If both settings are configured, they must have the "
+        "same value.",
     )
     broker_rack = optional(
         "broker.rack",
@@ -84,7 +85,7 @@ class ServerSettings(Declared):
         (),
         kind=LIST,
         dynamic="per-broker",
-        doc="The data directories in which no new partitions are placed. Use * for all "
+        doc='The data directories in which no new partitions are placed. Use "*" for all '
         "directories.",
     )
     num_partitions = setting(
@@ -92,13 +93,15 @@ class ServerSettings(Declared):
         1,
         kind=INT,
         at_least=1,
-        doc="The number of partitions of a new topic, if its creator does not specify one.",
+        doc="The number of partitions of a new topic, if the request that creates the topic "
+        "does not specify a value.",
     )
     default_replication_factor = setting(
         "default.replication.factor",
         1,
         kind=INT,
-        doc="The replication factor of a new topic, if its creator does not specify one.",
+        doc="The replication factor of a new topic, if the request that creates the topic does "
+        "not specify a value.",
     )
     auto_create_topics_enable = setting(
         "auto.create.topics.enable",
@@ -185,7 +188,7 @@ class ServerSettings(Declared):
         acted_upon=False,
         relied_upon=True,
         doc="A Kafka broker exits after this time if it cannot report to the controller that a "
-        "directory with partition leaders has failed.",
+        "log directory has failed, and it leads partitions in that directory.",
     )
     auto_leader_rebalance_enable = setting(
         "auto.leader.rebalance.enable",
@@ -232,6 +235,6 @@ class ServerSettings(Declared):
         "minikafka.metrics.host",
         kind=STRING,
         internal=True,
-        doc="The address that the metrics port binds to. An empty value means all interfaces. It "
-        "defaults to the host of the first listener.",
+        doc="The address on which the HTTP server for metrics and health checks listens. An "
+        "empty value means all interfaces. The default is the host of the first listener.",
     )

@@ -10,30 +10,30 @@ class ShareCoordinatorSettings(Declared):
         50,
         kind=INT,
         at_least=1,
-        doc="The number of partitions of __share_group_state. It applies only when that topic is "
-        "created.",
+        doc="The number of partitions of the internal topic __share_group_state. Changing this "
+        "setting has no effect once the topic exists.",
     )
     share_coordinator_state_topic_replication_factor = setting(
         "share.coordinator.state.topic.replication.factor",
         3,
         kind=SHORT,
         at_least=1,
-        doc="The replication factor of __share_group_state. The topic is not created until this "
-        "many brokers are available.",
+        doc="The replication factor of the internal topic __share_group_state. The topic is not "
+        "created until this many brokers are available.",
     )
     share_coordinator_state_topic_min_isr = setting(
         "share.coordinator.state.topic.min.isr",
         2,
         kind=SHORT,
         at_least=1,
-        doc="The value of min.insync.replicas for __share_group_state.",
+        doc="The value of min.insync.replicas for the internal topic __share_group_state.",
     )
     share_coordinator_state_topic_segment_bytes = setting(
         "share.coordinator.state.topic.segment.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="The segment size of __share_group_state.",
+        doc="The segment size in bytes of the internal topic __share_group_state.",
     )
     share_coordinator_state_topic_compression_codec = setting(
         "share.coordinator.state.topic.compression.codec",
@@ -41,8 +41,8 @@ class ShareCoordinatorSettings(Declared):
         kind=INT,
         at_least=0,
         at_most=4,
-        doc="The compression codec of __share_group_state: 0 is none, 1 gzip, 2 snappy, 3 lz4 and "
-        "4 zstd.",
+        doc="The compression codec of the internal topic __share_group_state: 0 means no "
+        "compression, 1 is gzip, 2 is snappy, 3 is lz4 and 4 is zstd.",
     )
     share_coordinator_write_timeout_ms = setting(
         "share.coordinator.write.timeout.ms",

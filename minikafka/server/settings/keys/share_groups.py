@@ -22,14 +22,14 @@ class ShareGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for share.session.timeout.ms.",
+        doc="The smallest value allowed for the group config share.session.timeout.ms.",
     )
     group_share_max_session_timeout_ms = setting(
         "group.share.max.session.timeout.ms",
         60000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for share.session.timeout.ms.",
+        doc="The largest value allowed for the group config share.session.timeout.ms.",
     )
     group_share_heartbeat_interval_ms = setting(
         "group.share.heartbeat.interval.ms",
@@ -43,14 +43,14 @@ class ShareGroupSettings(Declared):
         5000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for share.heartbeat.interval.ms.",
+        doc="The smallest value allowed for the group config share.heartbeat.interval.ms.",
     )
     group_share_max_heartbeat_interval_ms = setting(
         "group.share.max.heartbeat.interval.ms",
         15000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for share.heartbeat.interval.ms.",
+        doc="The largest value allowed for the group config share.heartbeat.interval.ms.",
     )
     group_share_assignment_interval_ms = setting(
         "group.share.assignment.interval.ms",
@@ -65,14 +65,14 @@ class ShareGroupSettings(Declared):
         0,
         kind=INT,
         at_least=0,
-        doc="The smallest value that a group can set for share.assignment.interval.ms.",
+        doc="The smallest value allowed for the group config share.assignment.interval.ms.",
     )
     group_share_max_assignment_interval_ms = setting(
         "group.share.max.assignment.interval.ms",
         15000,
         kind=INT,
         at_least=0,
-        doc="The largest value that a group can set for share.assignment.interval.ms.",
+        doc="The largest value allowed for the group config share.assignment.interval.ms.",
     )
     group_share_delivery_count_limit = setting(
         "group.share.delivery.count.limit",
@@ -80,8 +80,8 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2,
         at_most=10,
-        doc="How many times a record is delivered to a share group before the broker gives up and "
-        "archives the record.",
+        doc="How many times a record is delivered to a share group before the broker archives "
+        "the record. An archived record is not delivered to that group again.",
     )
     group_share_min_delivery_count_limit = setting(
         "group.share.min.delivery.count.limit",
@@ -89,7 +89,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2,
         at_most=5,
-        doc="The smallest value that a group can set for share.delivery.count.limit.",
+        doc="The smallest value allowed for the group config share.delivery.count.limit.",
     )
     group_share_max_delivery_count_limit = setting(
         "group.share.max.delivery.count.limit",
@@ -97,7 +97,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=5,
         at_most=25,
-        doc="The largest value that a group can set for share.delivery.count.limit.",
+        doc="The largest value allowed for the group config share.delivery.count.limit.",
     )
     group_share_partition_max_record_locks = setting(
         "group.share.partition.max.record.locks",
@@ -113,7 +113,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=100,
         at_most=2000,
-        doc="The smallest value that a group can set for share.partition.max.record.locks.",
+        doc="The smallest value allowed for the group config share.partition.max.record.locks.",
     )
     group_share_max_partition_max_record_locks = setting(
         "group.share.max.partition.max.record.locks",
@@ -121,7 +121,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=2000,
         at_most=10000,
-        doc="The largest value that a group can set for share.partition.max.record.locks.",
+        doc="The largest value allowed for the group config share.partition.max.record.locks.",
     )
     group_share_record_lock_duration_ms = setting(
         "group.share.record.lock.duration.ms",
@@ -129,8 +129,9 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1000,
         at_most=3600000,
-        doc="How long a member of a share group holds a record before the record can be delivered "
-        "again.",
+        doc="How long a record stays locked for the member of a share group that acquired it. "
+        "If the member does not acknowledge the record in that time, the record can be "
+        "delivered again.",
     )
     group_share_min_record_lock_duration_ms = setting(
         "group.share.min.record.lock.duration.ms",
@@ -138,7 +139,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=1000,
         at_most=30000,
-        doc="The smallest value that a group can set for share.record.lock.duration.ms.",
+        doc="The smallest value allowed for the group config share.record.lock.duration.ms.",
     )
     group_share_max_record_lock_duration_ms = setting(
         "group.share.max.record.lock.duration.ms",
@@ -146,7 +147,7 @@ class ShareGroupSettings(Declared):
         kind=INT,
         at_least=30000,
         at_most=3600000,
-        doc="The largest value that a group can set for share.record.lock.duration.ms.",
+        doc="The largest value allowed for the group config share.record.lock.duration.ms.",
     )
     group_share_max_share_sessions = setting(
         "group.share.max.share.sessions",

@@ -17,8 +17,9 @@ class SslSettings(Declared):
         "ssl.keystore.location",
         kind=STRING,
         dynamic="per-broker",
-        doc="The JKS, PKCS12 or PEM file with this node's private key and certificates. Setting "
-        "the key on a running broker reloads the file, even if the path is unchanged.",
+        doc="The JKS, PKCS12 or PEM file with this node's private key and certificates. If you "
+        "set this config on a running broker, the broker reloads the file, even if the path "
+        "is unchanged.",
     )
     ssl_keystore_password = _secret("ssl.keystore.password", "The password of the key store file.")
     ssl_key_password = _secret(
@@ -44,7 +45,7 @@ class SslSettings(Declared):
     )
     ssl_truststore_password = _secret(
         "ssl.truststore.password",
-        "The password of the trust store file. A JKS file can also be read without it.",
+        "The password of the trust store file. A JKS file can also be read without a password.",
     )
     ssl_truststore_certificates = _secret(
         "ssl.truststore.certificates",
@@ -56,16 +57,18 @@ class SslSettings(Declared):
         kind=STRING,
         one_of=("required", "requested", "none"),
         dynamic="per-broker",
-        doc="Whether a client certificate is required, optional (requested) or not used (none). A "
-        "SASL_SSL listener uses this key only if it has that listener's prefix.",
+        doc='Whether TLS clients must present a certificate. With "required" they must, with '
+        '"requested" a certificate is optional, and with "none" the node does not ask for '
+        "one. To apply to a SASL_SSL listener, this setting needs the prefix "
+        '"listener.name.NAME.".',
     )
     ssl_principal_mapping_rules = setting(
         "ssl.principal.mapping.rules",
         "DEFAULT",
         kind=STRING,
-        doc="Comma-separated rules that map a certificate's subject to a user name. Each rule is "
-        "RULE:pattern/replacement/[LU] or DEFAULT. A client whose subject matches no rule is "
-        "rejected.",
+        doc="Comma-separated rules that map a certificate's subject to a user name. Each rule "
+        'is "DEFAULT" or has the form "RULE:pattern/replacement/[LU]". A client whose '
+        "subject matches no rule is rejected.",
     )
     ssl_enabled_protocols = setting(
         "ssl.enabled.protocols",
@@ -88,21 +91,23 @@ class SslSettings(Declared):
         "https",
         kind=STRING,
         dynamic="per-broker",
-        doc="With https, this node checks that another node's certificate matches the host that it "
-        "connects to. An empty value disables the check.",
+        doc='If the value is "https", this node checks that the certificate of another node '
+        "matches the host name that was used to connect to that node. An empty value "
+        "disables the check.",
     )
     ssl_allow_dn_changes = setting(
         "ssl.allow.dn.changes",
         False,
         kind=BOOLEAN,
-        doc="Whether a running broker accepts a new certificate with a different subject.",
+        doc="Whether a running broker can replace its TLS certificate with one that has a "
+        "different subject.",
     )
     ssl_allow_san_changes = setting(
         "ssl.allow.san.changes",
         False,
         kind=BOOLEAN,
-        doc="Whether a running broker accepts a new certificate that lacks some of the current "
-        "subject alternative names.",
+        doc="Whether a running broker can replace its TLS certificate with one that lacks some "
+        "of the current subject alternative names.",
     )
 
 

@@ -20,14 +20,14 @@ class StreamsGroupSettings(Declared):
         45000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for streams.session.timeout.ms.",
+        doc="The smallest value allowed for the group config streams.session.timeout.ms.",
     )
     group_streams_max_session_timeout_ms = setting(
         "group.streams.max.session.timeout.ms",
         60000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for streams.session.timeout.ms.",
+        doc="The largest value allowed for the group config streams.session.timeout.ms.",
     )
     group_streams_heartbeat_interval_ms = setting(
         "group.streams.heartbeat.interval.ms",
@@ -41,14 +41,14 @@ class StreamsGroupSettings(Declared):
         5000,
         kind=INT,
         at_least=1,
-        doc="The smallest value that a group can set for streams.heartbeat.interval.ms.",
+        doc="The smallest value allowed for the group config streams.heartbeat.interval.ms.",
     )
     group_streams_max_heartbeat_interval_ms = setting(
         "group.streams.max.heartbeat.interval.ms",
         15000,
         kind=INT,
         at_least=1,
-        doc="The largest value that a group can set for streams.heartbeat.interval.ms.",
+        doc="The largest value allowed for the group config streams.heartbeat.interval.ms.",
     )
     group_streams_assignment_interval_ms = setting(
         "group.streams.assignment.interval.ms",
@@ -64,14 +64,14 @@ class StreamsGroupSettings(Declared):
         0,
         kind=INT,
         at_least=0,
-        doc="The smallest value that a group can set for streams.assignment.interval.ms.",
+        doc="The smallest value allowed for the group config streams.assignment.interval.ms.",
     )
     group_streams_max_assignment_interval_ms = setting(
         "group.streams.max.assignment.interval.ms",
         15000,
         kind=INT,
         at_least=0,
-        doc="The largest value that a group can set for streams.assignment.interval.ms.",
+        doc="The largest value allowed for the group config streams.assignment.interval.ms.",
     )
     group_streams_initial_rebalance_delay_ms = setting(
         "group.streams.initial.rebalance.delay.ms",
@@ -100,5 +100,5 @@ class StreamsGroupSettings(Declared):
         2,
         kind=INT,
         at_least=0,
-        doc="The largest value that a group can set for streams.num.standby.replicas.",
+        doc="The largest value allowed for the group config streams.num.standby.replicas.",
     )

@@ -57,8 +57,9 @@ class TopicKeys(Declared):
         kind=POLICIES,
         one_of=CLEANUP_POLICIES,
         synonyms=("log.cleanup.policy",),
-        doc="How old data is removed. The policy delete removes segments by age and size, and "
-        "compact keeps the latest record for each key. The list can contain both or neither.",
+        doc='The policy for removing old data from the topic. "delete" removes segments that '
+        'exceed the retention time or size. "compact" keeps the latest record for each '
+        "record key. The list can contain both policies, or it can be empty.",
     )
     compression_type = setting(
         "compression.type",
@@ -66,8 +67,8 @@ class TopicKeys(Declared):
         kind=STRING,
         one_of=COMPRESSION_TYPES,
         synonyms=("compression.type",),
-        doc="The codec with which the broker stores batches. The value producer keeps the codec "
-        "that the producer used.",
+        doc="The compression codec with which the broker stores record batches. If the value is "
+        '"producer", the broker keeps the codec that the producer used.',
     )
     compression_gzip_level = setting(
         "compression.gzip.level",
@@ -75,8 +76,8 @@ class TopicKeys(Declared):
         kind=INT,
         check=gzip_level_reason,
         synonyms=("compression.gzip.level",),
-        doc="The level from 1 to 9 that the broker uses if compression.type is gzip. -1 selects "
-        "zlib's default.",
+        doc="The compression level, from 1 to 9, that the broker uses if compression.type is "
+        '"gzip". The value -1 selects zlib\'s default level.',
     )
     compression_lz4_level = setting(
         "compression.lz4.level",
@@ -85,7 +86,7 @@ class TopicKeys(Declared):
         at_least=1,
         at_most=17,
         synonyms=("compression.lz4.level",),
-        doc="The level that the broker uses if compression.type is lz4.",
+        doc='The compression level that the broker uses if compression.type is "lz4".',
     )
     compression_zstd_level = setting(
         "compression.zstd.level",
@@ -94,7 +95,7 @@ class TopicKeys(Declared):
         at_least=-131072,
         at_most=22,
         synonyms=("compression.zstd.level",),
-        doc="The level that the broker uses if compression.type is zstd.",
+        doc='The compression level that the broker uses if compression.type is "zstd".',
     )
     delete_retention_ms = setting(
         "delete.retention.ms",
@@ -118,8 +119,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=1,
         synonyms=("log.flush.interval.messages",),
-        doc="The broker calls fsync on a log after this many records. By default it relies on "
-        "replication for durability instead.",
+        doc="The broker calls fsync on a log each time this many records have been appended. By "
+        "default the broker relies on replication for durability instead.",
     )
     flush_ms = setting(
         "flush.ms",
@@ -134,8 +135,8 @@ class TopicKeys(Declared):
         (),
         kind=LIST,
         check=throttled_replicas_reason,
-        doc="The replicas that are throttled when they fetch as followers, as partition:broker "
-        "pairs or * for all.",
+        doc="The replicas that are throttled when they fetch as followers. The value is a list "
+        'of partition:broker pairs, or "*" for all replicas.',
     )
     index_interval_bytes = setting(
         "index.interval.bytes",
@@ -151,8 +152,8 @@ class TopicKeys(Declared):
         (),
         kind=LIST,
         check=throttled_replicas_reason,
-        doc="The replicas that are throttled when they send data as leaders, as partition:broker "
-        "pairs or * for all.",
+        doc="The replicas that are throttled when they send data as leaders. The value is a "
+        'list of partition:broker pairs, or "*" for all replicas.',
     )
     local_retention_bytes = setting(
         "local.retention.bytes",
@@ -161,8 +162,8 @@ class TopicKeys(Declared):
         at_least=-2,
         synonyms=("log.local.retention.bytes",),
         acted_upon=False,
-        doc="With tiered storage, how many bytes of a partition stay on local disk. -2 means "
-        "retention.bytes.",
+        doc="How many bytes of a partition stay on local disk if tiered storage is enabled. -2 "
+        "selects the value of retention.bytes.",
     )
     local_retention_ms = setting(
         "local.retention.ms",
@@ -171,7 +172,8 @@ class TopicKeys(Declared):
         at_least=-2,
         synonyms=("log.local.retention.ms",),
         acted_upon=False,
-        doc="With tiered storage, how long segments stay on local disk. -2 means retention.ms.",
+        doc="How long segments stay on local disk if tiered storage is enabled. -2 selects the "
+        "value of retention.ms.",
     )
     max_compaction_lag_ms = setting(
         "max.compaction.lag.ms",
@@ -179,8 +181,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=1,
         synonyms=("log.cleaner.max.compaction.lag.ms",),
-        doc="A log becomes eligible for compaction when it has uncompacted records that are older "
-        "than this.",
+        doc="A log becomes eligible for compaction when it has uncompacted records that are "
+        "older than this many milliseconds.",
     )
     max_message_bytes = setting(
         "max.message.bytes",
@@ -188,8 +190,8 @@ class TopicKeys(Declared):
         kind=INT,
         at_least=0,
         synonyms=("message.max.bytes",),
-        doc="The size of the largest record batch that the broker accepts, including the batch's "
-        "12 bytes of log overhead.",
+        doc="The size of the largest record batch that the broker accepts, including the 12 "
+        "bytes of the batch's offset and length fields.",
     )
     message_timestamp_after_max_ms = setting(
         "message.timestamp.after.max.ms",
@@ -197,7 +199,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.message.timestamp.after.max.ms",),
-        doc="The broker rejects records whose timestamp is more than this far in the future.",
+        doc="The broker rejects records whose timestamp is more than this many milliseconds in "
+        "the future.",
     )
     message_timestamp_before_max_ms = setting(
         "message.timestamp.before.max.ms",
@@ -205,7 +208,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.message.timestamp.before.max.ms",),
-        doc="The broker rejects records whose timestamp is more than this far in the past.",
+        doc="The broker rejects records whose timestamp is more than this many milliseconds in "
+        "the past.",
     )
     message_timestamp_type = setting(
         "message.timestamp.type",
@@ -213,8 +217,9 @@ class TopicKeys(Declared):
         kind=STRING,
         one_of=TIMESTAMP_TYPES,
         synonyms=("log.message.timestamp.type",),
-        doc="With CreateTime, records keep the producer's timestamp. With LogAppendTime, the "
-        "broker sets the timestamp when it appends them.",
+        doc='Which timestamp records get. With "CreateTime", records keep the producer\'s '
+        'timestamp. With "LogAppendTime", the broker sets the timestamp when it appends the '
+        "records.",
     )
     min_cleanable_dirty_ratio = setting(
         "min.cleanable.dirty.ratio",
@@ -223,8 +228,8 @@ class TopicKeys(Declared):
         at_least=0,
         at_most=1,
         synonyms=("log.cleaner.min.cleanable.ratio",),
-        doc="A log becomes eligible for compaction when this fraction of it has not been compacted "
-        "yet.",
+        doc="A log becomes eligible for compaction when this fraction of the log has not been "
+        "compacted yet.",
     )
     min_compaction_lag_ms = setting(
         "min.compaction.lag.ms",
@@ -232,7 +237,7 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.cleaner.min.compaction.lag.ms",),
-        doc="Compaction does not remove records that are younger than this.",
+        doc="Compaction does not remove records that are younger than this many milliseconds.",
     )
     min_insync_replicas = setting(
         "min.insync.replicas",
@@ -256,7 +261,7 @@ class TopicKeys(Declared):
         False,
         kind=BOOLEAN,
         acted_upon=False,
-        doc="With tiered storage, whether to stop copying this topic's segments to remote storage.",
+        doc="Whether the broker stops copying this topic's segments to tiered storage.",
     )
     remote_log_delete_on_disable = setting(
         "remote.log.delete.on.disable",
@@ -272,15 +277,15 @@ class TopicKeys(Declared):
         kind=BOOLEAN,
         acted_upon=False,
         doc="Whether the topic uses tiered storage. minikafka has no tiered storage and rejects "
-        "true.",
+        'the value "true".',
     )
     retention_bytes = setting(
         "retention.bytes",
         -1,
         kind=LONG,
         synonyms=("log.retention.bytes",),
-        doc="The broker deletes a partition's oldest segments while its log is larger than this. "
-        "-1 means no limit.",
+        doc="The broker deletes a partition's oldest segments while the partition's log is "
+        "larger than this many bytes. -1 means no limit.",
     )
     retention_ms = setting(
         "retention.ms",
@@ -288,8 +293,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=-1,
         synonyms=("log.retention.ms",),
-        doc="The broker deletes a segment when its newest record is older than this. -1 means no "
-        "limit.",
+        doc="The broker deletes a segment when the segment's newest record is older than this "
+        "many milliseconds. -1 means no limit.",
     )
     segment_bytes = setting(
         "segment.bytes",
@@ -314,8 +319,8 @@ class TopicKeys(Declared):
         kind=LONG,
         at_least=0,
         synonyms=("log.roll.jitter.ms",),
-        doc="The upper limit of a random amount that is subtracted from segment.ms, so that "
-        "partitions do not all roll together.",
+        doc="The maximum random time that is subtracted from segment.ms, so that partitions do "
+        "not all start a new segment at the same moment.",
     )
     segment_ms = setting(
         "segment.ms",

@@ -33,7 +33,7 @@ class TransactionSettings(Declared):
         604800000,
         kind=INT,
         at_least=1,
-        doc="How long the coordinator keeps a transactional id that has had no transactions.",
+        doc="How long the coordinator keeps a transactional id after its last transaction.",
     )
     transaction_two_phase_commit_enable = setting(
         "transaction.two.phase.commit.enable",
@@ -48,8 +48,9 @@ class TransactionSettings(Declared):
         True,
         kind=BOOLEAN,
         dynamic="cluster-wide",
-        doc="Whether the leader checks with the coordinator that a partition is part of a "
-        "transaction before it appends transactional records (KIP-890).",
+        doc="Whether a leader verifies transactional records before it appends them, by asking "
+        "the transaction coordinator if the partition is part of the producer's transaction "
+        "(KIP-890).",
     )
     add_partitions_to_txn_retry_backoff_ms = setting(
         "add.partitions.to.txn.retry.backoff.ms",
@@ -57,7 +58,7 @@ class TransactionSettings(Declared):
         kind=INT,
         at_least=1,
         doc="How long the broker waits before it retries adding a partition to a producer's "
-        "transaction after CONCURRENT_TRANSACTIONS.",
+        "transaction, if the coordinator has returned the error CONCURRENT_TRANSACTIONS.",
     )
     add_partitions_to_txn_retry_backoff_max_ms = setting(
         "add.partitions.to.txn.retry.backoff.max.ms",
@@ -65,7 +66,7 @@ class TransactionSettings(Declared):
         kind=INT,
         at_least=0,
         doc="How long the broker keeps retrying to add a partition to a transaction before it "
-        "returns the error to the producer.",
+        "returns an error to the producer.",
     )
     transaction_abort_timed_out_transaction_cleanup_interval_ms = setting(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
@@ -86,28 +87,28 @@ class TransactionSettings(Declared):
         50,
         kind=INT,
         at_least=1,
-        doc="The number of partitions of __transaction_state. It applies only when that topic is "
-        "created.",
+        doc="The number of partitions of the internal topic __transaction_state. Changing this "
+        "setting has no effect once the topic exists.",
     )
     transaction_state_log_replication_factor = setting(
         "transaction.state.log.replication.factor",
         3,
         kind=SHORT,
         at_least=1,
-        doc="The replication factor of __transaction_state. The topic is not created until this "
-        "many brokers are available.",
+        doc="The replication factor of the internal topic __transaction_state. The topic is not "
+        "created until this many brokers are available.",
     )
     transaction_state_log_min_isr = setting(
         "transaction.state.log.min.isr",
         2,
         kind=INT,
         at_least=1,
-        doc="The value of min.insync.replicas for __transaction_state.",
+        doc="The value of min.insync.replicas for the internal topic __transaction_state.",
     )
     transaction_state_log_segment_bytes = setting(
         "transaction.state.log.segment.bytes",
         104857600,
         kind=INT,
         at_least=1,
-        doc="The segment size of __transaction_state.",
+        doc="The segment size in bytes of the internal topic __transaction_state.",
     )
