@@ -45,7 +45,8 @@ class TimeMachine:
         nodes, silent = self._nodes, tuple(silent)
         if unknown := set(silent).difference(*nodes.call_all("agent.participants").values()):
             raise ValueError(
-                f"silent names no known group member or transactional producer: {sorted(unknown)}"
+                "these names in `silent` match no group member or transactional producer: "
+                f"{sorted(unknown)}"
             )
         since_ms = nodes.real_time_ms()
         for before_ms, after_ms in pairwise(_step_boundaries(by_ms)):
@@ -78,8 +79,9 @@ def _require_file_time_after(directory: str, time_ms: int) -> None:
 
 
 def _step_boundaries(by_ms: int) -> list[int]:
-    """Return the step boundaries of an advance in milliseconds: 0, 1 s, 4 s, 16 s, …,
-    and `by_ms`.
+    """Return the times in milliseconds at which the steps of a clock advance start and end.
+
+    The times are 0, 1 second, 4 seconds, 16 seconds and so on, and the last one is `by_ms`.
     """
     stops, next_ms = [0], _FIRST_STEP_MS
     while next_ms < by_ms:

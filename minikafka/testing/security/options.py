@@ -21,7 +21,7 @@ _KEYS: Final = ("kind", "tls", "users", "rights")
 class Acl(NamedTuple):
     """An ACL that allows a user one operation on a resource.
 
-    The numbers are the protocol's codes.
+    The integer fields hold the codes that the Kafka protocol uses in ACL requests.
     """
 
     user: str
@@ -78,7 +78,7 @@ def security_options(given: Security | None) -> SecurityOptions | None:
         raise ValueError(f"security {kind} cannot have tls={has_tls!r}")
     if kind == "tls" and (fields.get("users") or rights is not None):
         raise ValueError(
-            "security tls does not authenticate users; 'users' and 'rights' need mtls or SASL"
+            "security='tls' does not authenticate users; 'users' and 'rights' need 'mtls' or SASL"
         )
     if not isinstance(rights, Mapping | None):
         raise ValueError(f"'rights' must map each user to a list of permissions, not {rights!r}")
