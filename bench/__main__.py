@@ -114,10 +114,11 @@ def arguments() -> argparse.Namespace:
 def contestants(
     subject: str, reference: str | None, baseline: Path | None = None
 ) -> dict[str, Software]:
-    """Return the subject, the reference and the baseline, keyed by their names in the report.
+    """Return the Kafka implementations to compare, keyed by their names in the report.
 
-    The default reference is Apache Kafka, or none if a baseline is given. Comparing Apache Kafka
-    with itself shows the measurement noise.
+    `subject` is the implementation to measure, `reference` is the implementation to compare it
+    with, and `baseline` is another checkout of minikafka. The default reference is Apache Kafka, or
+    none if a baseline is given. Comparing Apache Kafka with itself shows the measurement noise.
     """
     if baseline is not None and not (baseline / "minikafka").is_dir():
         sys.exit(f"--baseline {baseline} is not a checkout of minikafka")

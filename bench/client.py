@@ -23,7 +23,7 @@ _NO_ERROR = b"\0\0"
 
 
 class UnexpectedResponse(Exception):
-    """A request failed or got an unexpected response, so the round must not be measured."""
+    """A request failed or got an unexpected response, so the round's results are invalid."""
 
 
 def connect(host: str, port: int, *, receive_buffer_bytes: int | None = None) -> socket.socket:

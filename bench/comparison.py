@@ -1,4 +1,7 @@
-"""Runs scenarios on several brokers in alternating rounds, so that all get the same conditions."""
+"""Runs scenarios on several Kafka implementations and collects the results.
+
+The implementations take turns, one round at a time, so that all run under the same conditions.
+"""
 
 import sys
 import time
@@ -19,14 +22,19 @@ from minikafka.experiments.lab.meters import Stopwatch
 Results = dict[str, dict[str, list[Figures]]]
 
 BASELINE = "baseline"
-"""The name of the contestant that runs another checkout of minikafka."""
+"""The name under which another checkout of minikafka appears in the results."""
 FLOOR = "floor"
 """The key in `Results` for rounds against the minimal server in `bench.floor`."""
 WARM_COMPILING_SHARE = 0.05
-"""A JVM is warm once its JIT compiler uses at most this share of its CPU in two successive rounds.
+"""The share of a JVM's CPU time that its JIT compiler may use when the JVM is warm.
+
+A JVM counts as warm once it stays within this share in two successive rounds.
 """
 FIRST_WARM_UP_FACTOR = 3
-"""The factor by which a JVM's first scenario may warm up longer, since nothing is compiled yet."""
+"""The factor by which the warm-up time limit is multiplied for the first scenario on a JVM.
+
+The first scenario needs longer because the JVM has not compiled any code yet.
+"""
 SETTINGS = {
     "num.partitions": "1",
     "auto.create.topics.enable": "false",
@@ -39,10 +47,9 @@ SETTINGS = {
 
 
 def round_order(contestants: Iterable[str], number: int) -> list[str]:
-    """Return the order in which the contestants run in round `number`.
+    """Return the order in which the compared implementations run in round `number`.
 
-    The order is reversed in every other round. The subject always runs directly before or after the
-    contestants that it is compared with.
+    The order is reversed in every other round.
     """
     subject, *others = contestants
     order = [FLOOR, *others[1:], subject, *others[:1]]
@@ -79,14 +86,17 @@ class Comparison(ABC, Generic[Brokers]):
     def _running(
         self, name: str, directory: Path, scenarios: Sequence[BaseScenario[Brokers]]
     ) -> AbstractContextManager[Brokers]:
-        """Provide the contestant's brokers, configured for the scenarios, and kill them on exit."""
+        """Return a context manager that provides the brokers of the implementation `name`.
+
+        The brokers have the settings that `scenarios` need, and are killed when the block exits.
+        """
 
     @abstractmethod
     def _pids(self, brokers: Brokers) -> list[int]:
         """Return the process ids of the running brokers."""
 
     def _packages(self, name: str) -> Path:
-        """Return the checkout from which the contestant imports minikafka."""
+        """Return the checkout from which the brokers of `name` import the minikafka package."""
         return self._baseline if self._baseline and name == BASELINE else PROJECT
 
     def _on_fresh_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
@@ -103,7 +113,10 @@ class Comparison(ABC, Generic[Brokers]):
                         self._round(scenario, name, brokers)
 
     def _on_reused_brokers(self, scenarios: Sequence[BaseScenario[Brokers]]) -> None:
-        """Run the scenarios on brokers that stay up. One is measured while the others are idle."""
+        """Run the scenarios on brokers that keep running between rounds.
+
+        While one implementation is measured, the brokers of the other implementations are idle.
+        """
         with ExitStack() as stack:
             running = {
                 name: stack.enter_context(
@@ -127,7 +140,10 @@ class Comparison(ABC, Generic[Brokers]):
     def _warm_up(
         self, scenario: BaseScenario[Brokers], name: str, brokers: Brokers, *, is_first: bool
     ) -> None:
-        """Run unreported rounds. A JVM gets more until it is warm or a time limit passes."""
+        """Run the scenario's warm-up rounds, whose results are not reported.
+
+        Apache Kafka runs additional rounds until its JVM is warm or a time limit passes.
+        """
         if not scenario.warm_up_rounds:
             return
         factor = FIRST_WARM_UP_FACTOR if is_first else 1
@@ -181,7 +197,8 @@ class BrokerComparison(Comparison[RunningBroker]):
     def run(self, scenarios: Sequence[BaseScenario[RunningBroker]]) -> None:
         """Run the scenarios and add their rounds to `results`.
 
-        All `fresh` scenarios share one newly started broker per round.
+        In each round, the scenarios whose `fresh` attribute is true share one newly started broker
+        for each implementation.
         """
         if fresh := [scenario for scenario in scenarios if scenario.fresh]:
             self._on_fresh_brokers(fresh)

@@ -24,7 +24,7 @@ from bench.client import connect
 from bench.frames import FETCH_RECORDS_AT, Fetch, Produce
 
 Serve = Callable[[socket.socket, memoryview], None]
-"""A function that responds to the complete request frames received on a connection."""
+"""The type of a function that responds to the complete request frames received on a connection."""
 _FRAMES_PER_READ = 8
 _NO_TAGS = bytes(3)
 """The empty tagged fields that follow the records in a Fetch response."""
@@ -40,9 +40,10 @@ class Floor(NamedTuple):
 
 @contextmanager
 def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterator[Floor]:
-    """Run a server that stores copies of one Produce request.
+    """Run a minimal server that appends each received Produce request to a file.
 
-    The server responds to a request after all `followers` have stored it too.
+    All requests must be copies of `produce`. The server responds to a request after all `followers`
+    have stored it too.
     """
     size = len(produce.frame)
     response = _empty_frame(produce.response_bytes)
@@ -67,7 +68,11 @@ def for_produce(produce: Produce, directory: Path, *followers: Floor) -> Iterato
 
 @contextmanager
 def for_replication(produce: Produce, directory: Path) -> Iterator[list[Floor]]:
-    """Run a leader and two followers that replicate copies of one Produce request."""
+    """Run three minimal servers: a leader and two followers.
+
+    The leader stores each Produce request and forwards it to the followers. All requests must be
+    copies of `produce`.
+    """
     with (
         for_produce(produce, directory) as first,
         for_produce(produce, directory) as second,

@@ -1,9 +1,9 @@
 """Measure how long large requests and periodic tasks block the broker's event loop.
 
 Each figure is the longest event loop iteration in CPU time, so other load on the machine has little
-effect. The exit status is 1 if an iteration takes more than 100 ms. Changes to all partitions at
-once are exempt, because the broker applies them in a single step (ADR 41). All groups are stored in
-one partition of `__consumer_offsets`.
+effect. The exit status is 1 if an iteration takes more than 100 ms. Operations that change all
+partitions of a large topic are exempt from that limit, because the broker applies them in a single
+step (ADR 41). The benchmark stores all its groups in one partition of `__consumer_offsets`.
 """
 
 import argparse
@@ -120,7 +120,10 @@ class MonitoredBroker:
         print(f"{longest_ms:7.1f} ms  {title}", flush=True)
 
     def request(self, title: str, request: Message, version: int) -> None:
-        """Send a request and print the longest iteration. The response is not decoded."""
+        """Send a request, and print the longest event loop iteration while the broker handles it.
+
+        The response is not decoded.
+        """
         frame = framed(request, version)
         self.during(title, lambda: self.peer.ask(frame))
 
@@ -252,8 +255,8 @@ def many_partitions(directory: str, count: int) -> float:
 def bulk_partition_changes(directory: str, count: int) -> float:
     """Measure changes to all `count` partitions of a topic that is replicated on two brokers.
 
-    The measured broker is also the controller. These changes have no goal, so the result is always
-    0.
+    The measured broker is also the controller. The durations are printed, but no time limit applies
+    to these changes, so the function always returns 0.
     """
     port = free_port()
     voters = f"controller.quorum.voters=1@127.0.0.1:{port}", "controller.listener.names=CONTROLLER"
@@ -319,7 +322,10 @@ def many_segments(directory: str, count: int) -> float:
 
 
 def main() -> int:
-    """Run each part whose size is not 0, and return the exit status."""
+    """Run the benchmark and return the exit status.
+
+    A part of the benchmark is skipped if its size is set to 0 on the command line.
+    """
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--groups", type=int, default=100_000, help="number of groups; 0 skips")
     parser.add_argument("--partitions", type=int, default=10_000, help="number of topics; 0 skips")

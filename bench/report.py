@@ -26,10 +26,11 @@ def median(rounds: list[dict[str, float]], key: str) -> float:
 
 
 def ratio(rounds: list[dict[str, float]], others: list[dict[str, float]], key: str) -> float | None:
-    """Return the median of the per-round ratios, or None if `others` has no positive value.
+    """Return the median ratio of the figure `key` in `rounds` to the same figure in `others`.
 
-    Dividing two medians would be less accurate, because the speed of a machine changes between
-    rounds.
+    A ratio is computed for each round. Dividing two medians would be less accurate, because the
+    speed of a machine changes between rounds. Return None if `others` has no positive value for
+    `key`.
     """
     pairs = zip(rounds, others, strict=False)
     ratios = [own[key] / other[key] for own, other in pairs if other.get(key, 0) > 0]
@@ -86,10 +87,11 @@ def _cells(
 def rows(
     scenarios: Sequence[ReportedScenario], results: Results, names: Sequence[str]
 ) -> list[dict[str, str]]:
-    """Return one row per figure, as a mapping from column heading to cell text.
+    """Return one row per measured quantity, as a mapping from column heading to cell text.
 
-    The "ratio" column divides the first contestant by the second. A third contestant gets a
-    separate ratio column. The floor column is omitted if no scenario has a floor.
+    The "ratio" column is the first implementation's result divided by the second implementation's.
+    A third implementation gets a separate ratio column. The "floor" column, which shows the results
+    of a minimal server, is omitted if no scenario was run against that server.
     """
     found = [
         {"scenario": "" if index else scenario.name} | _cells(figure, results[scenario.name], names)

@@ -18,8 +18,9 @@ Brokers = TypeVar("Brokers", RunningBroker, RunningCluster)
 class Figure:
     """A measured quantity, which becomes one row of the report, and its optional goal.
 
-    `ratio_at_most`, `ratio_below` and `ratio_at_least` are bounds on the subject's result divided
-    by the reference's result. `at_most` is a bound on the subject's median.
+    `ratio_at_most`, `ratio_below` and `ratio_at_least` are bounds on the result of the measured
+    implementation (usually minikafka) divided by the result of the reference (usually Apache
+    Kafka). `at_most` is a bound on the median result of the measured implementation.
     """
 
     key: str
@@ -42,7 +43,7 @@ class ReportedScenario(Protocol):
 class BaseScenario(ABC, Generic[Brokers]):
     """A workload that runs once per round on a broker or a cluster.
 
-    A subclass may keep state, such as topics, for each contestant between rounds.
+    Between rounds, a subclass may keep state, such as topics, for each Kafka implementation.
     """
 
     name: str
@@ -65,12 +66,16 @@ class BaseScenario(ABC, Generic[Brokers]):
 
     @abstractmethod
     def run(self, brokers: Brokers, /) -> Figures:
-        """Run one round, and return the value of each of `figures` by its key."""
+        """Run one round, and return a mapping from the key of each entry in `figures` to its
+        value.
+        """
 
     def run_floor(self, directory: Path) -> Figures | None:
-        """Run one round against the minimal server in `bench.floor`.
+        """Run one round against the minimal server in `bench.floor`, and return the measured
+        values.
 
-        The result may omit some figures. It is None if the scenario has no floor.
+        The result may omit some entries of `figures`. Return None if the scenario cannot run
+        against that server.
         """
         return None
 
@@ -86,7 +91,10 @@ class Scenario(BaseScenario[RunningBroker]):
 
 
 def per_gb(usage: Usage, value_bytes: int) -> Figures:
-    """Return the figures of a round that transferred `value_bytes`. Units are powers of ten."""
+    """Return the throughput and resource usage of a round that transferred `value_bytes` bytes.
+
+    CPU time is given per GB. MB and GB are 10^6 and 10^9 bytes.
+    """
     gigabytes = value_bytes / 1e9
     return {
         "cpu_s_per_gb": usage.broker_cpu_s / gigabytes,

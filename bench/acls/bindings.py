@@ -4,7 +4,10 @@ from minikafka.protocol.acls import AclOperation, PatternType, PermissionType, R
 from minikafka.protocol.messages.create_acls import AclCreation
 
 LOAD_TEAM = "acls"
-"""The team whose services generate the loads. Its topic and group names start with this prefix."""
+"""The team whose services generate the benchmark's traffic.
+
+The team's name is also the prefix of its topic and group names.
+"""
 _TEAMS = (LOAD_TEAM, "billing", "search", "shipping", "support")
 _SERVICES_PER_TEAM = 20
 

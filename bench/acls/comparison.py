@@ -28,8 +28,8 @@ _AUTHORIZER = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": "Use
 class AclComparison(ClusterComparison):
     """A comparison of a node that checks ACLs with a node that does not.
 
-    Clients authenticate with SASL/PLAIN without TLS. That is the cheapest mechanism, so it hides
-    the least of the authorizer's cost.
+    Clients authenticate with SASL/PLAIN without TLS. That is the cheapest way to authenticate, so
+    the cost of the authorizer is easier to see.
     """
 
     def _cluster(

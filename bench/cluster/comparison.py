@@ -1,4 +1,4 @@
-"""Runs benchmark scenarios in which each contestant is a cluster of one or three nodes."""
+"""Runs benchmark scenarios on a cluster of one or three nodes for each Kafka implementation."""
 
 import shutil
 from collections.abc import Iterator, Sequence
@@ -30,7 +30,10 @@ ONE_NODE = {
 
 
 class ClusterComparison(Comparison[RunningCluster]):
-    """A comparison in which each contestant is a cluster of the size that the scenario needs."""
+    """A comparison that starts a cluster for each Kafka implementation.
+
+    Each scenario determines how many nodes the cluster has.
+    """
 
     def run(self, scenarios: Sequence[ClusterScenario]) -> None:
         """Run the scenarios and add their rounds to `results`.

@@ -1,4 +1,4 @@
-"""Measures how long writes stall after `kill -9` of a node, and how long it takes to rejoin."""
+"""Measures how long writes stall after `kill -9` of a node, and how soon the node rejoins."""
 
 import threading
 import time
@@ -62,7 +62,10 @@ class Probe:
             self._stopped.wait(_INTERVAL_S)
 
     def longest_gap_ms(self, since: float) -> float:
-        """Return the longest gap between acknowledgements that ended after the time `since`."""
+        """Return the longest gap between two consecutive acknowledgements, in milliseconds.
+
+        Only gaps that ended after the time `since` are considered.
+        """
         pairs = pairwise(self.acked)
         return max((after - before) * 1000 for before, after in pairs if after > since)
 
@@ -78,7 +81,10 @@ class Probe:
 
 
 def topic_creation_outage_ms(cluster: RunningCluster, since: float) -> float:
-    """Wait until a live node can create a topic, and return the milliseconds elapsed `since`."""
+    """Wait until a live node can create a topic.
+
+    Return the number of milliseconds that have passed since the time `since`.
+    """
     number = 0
     while True:
         for node in cluster.living():

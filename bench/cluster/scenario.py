@@ -25,9 +25,9 @@ class ClusterScenario(BaseScenario[RunningCluster]):
 
 
 class Roles:
-    """A new topic with one partition, and the role of each node in it.
+    """A new topic with one partition, and the role that each node has for that partition.
 
-    The active controller is a replica of the partition, but not its leader.
+    The active controller holds a replica of the partition, but is not the partition's leader.
     """
 
     def __init__(self, cluster: RunningCluster) -> None:

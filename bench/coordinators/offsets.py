@@ -75,9 +75,10 @@ def _commit_all(broker: RunningBroker) -> None:
 
 
 def _until_readable(peer: Peer, offset: int) -> float:
-    """Wait until the coordinator serves committed offsets. Return the longest latency in seconds.
+    """Wait until the coordinator serves committed offsets.
 
-    The function queries 300 groups in order to cover all partitions of `__consumer_offsets`.
+    Return the longest response time during the wait, in seconds. The function queries 300 groups in
+    order to cover all partitions of `__consumer_offsets`.
     """
     topics = [offset_fetch.OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])]
     waits_s = []

@@ -33,5 +33,7 @@ def retry_until_ready(ask: Callable[..., Any], *arguments: Any, **options: Any) 
 
 
 def find_coordinator(peer: Peer, key_type: int) -> None:
-    """Send FindCoordinator requests until the broker has created the coordinator's topic."""
+    """Send FindCoordinator requests until the broker has created the coordinator's internal
+    topic.
+    """
     retry_until_ready(peer.call, FindCoordinatorRequest(key="bench", key_type=key_type), 3)

@@ -39,7 +39,10 @@ def all_loads() -> list[Load]:
 
 
 def secured_loads(prefix: str, cpu_ratio_at_most: float) -> list[Load]:
-    """Create the three loads that measure a feature such as TLS. They have a goal for CPU only."""
+    """Create the loads "orders", "services" and "bulk" for measuring a feature such as TLS.
+
+    These loads have a goal for CPU time, but no goal for latency.
+    """
     load = partial(Load, cpu_ratio_at_most=cpu_ratio_at_most, latency_ratio_at_most=None)
     return [
         load(f"{prefix}-orders", _ORDERS),

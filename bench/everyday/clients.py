@@ -43,7 +43,7 @@ class Client(Protocol):
 
     @property
     def written_bytes(self) -> int:
-        """The approximate bytes written per round, before compression and replication."""
+        """The approximate number of bytes written per round, before compression and replication."""
 
     def install(self) -> str | None:
         """Build or download the program. Return None on success, or the reason for the failure."""
@@ -95,7 +95,10 @@ class FranzGo:
 
 @dataclass(frozen=True)
 class Librdkafka:
-    """One unthrottled confluent-kafka producer that sends keyed random values of varying size."""
+    """A confluent-kafka producer that sends records as fast as it can.
+
+    The records have keys, and random values of varying size.
+    """
 
     records: int
     has_consumers = False
@@ -115,7 +118,10 @@ class Librdkafka:
 
 @dataclass(frozen=True)
 class PerfTest:
-    """Kafka's kafka-producer-perf-test, which sends unkeyed records of one size, unthrottled."""
+    """Kafka's kafka-producer-perf-test, which sends records as fast as it can.
+
+    The records all have the same size and have no keys.
+    """
 
     records: int
     record_bytes: int

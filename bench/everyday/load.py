@@ -18,12 +18,11 @@ _COLD_COMPILING_SHARE = 0.1
 
 
 class Load(ClusterScenario):
-    """A workload from real clients on one or three nodes, with a replica of each partition per
-    node.
+    """A workload that real clients generate on a cluster of one or three nodes.
 
-    A load with consumers uses the same topics in all rounds, as a long-running service does. A load
-    without consumers writes hundreds of megabytes, so each round creates a topic and deletes it
-    afterwards.
+    Every node holds a replica of every partition. A load with consumers uses the same topics in all
+    rounds, as a long-running service does. A load without consumers writes hundreds of megabytes,
+    so each round creates a topic and deletes it afterwards.
     """
 
     warm_up_rounds: ClassVar[int] = 1
@@ -41,10 +40,10 @@ class Load(ClusterScenario):
         node_count: int = 1,
         warm_up_at_most_s: float = 20,
     ) -> None:
-        """Define a load and its goals.
+        """Define a load and its performance goals.
 
-        Each ratio argument is an upper bound on minikafka's result divided by the reference's
-        result. CPU time is compared per record.
+        Each ratio argument is an upper bound on minikafka's result divided by the result of the
+        implementation that it is compared with. CPU time is compared per record.
         """
         self.name = name
         self.client = client
@@ -73,7 +72,10 @@ class Load(ClusterScenario):
             self._reused_topics[cluster] = self._create_topics(cluster)
 
     def run(self, cluster: RunningCluster) -> Figures:
-        """Run one round. Raises `LoadFailed` if a client fails or record counts differ."""
+        """Run one round of the load.
+
+        Raises `LoadFailed` if a client fails, or if records were lost or duplicated.
+        """
         topics = self._reused_topics.get(cluster) or self._create_topics(cluster)
         before = end_offsets(cluster, topics)
         try:
@@ -99,7 +101,7 @@ class Load(ClusterScenario):
 
 
 def figures_of(outcome: Outcome) -> Figures:
-    """Compute the figures of a round.
+    """Compute the values that the report shows for one round of a load.
 
     CPU time spent on JIT compilation is excluded, because a long-running JVM no longer compiles.
     """
@@ -114,7 +116,7 @@ def figures_of(outcome: Outcome) -> Figures:
 
 
 def runnable(loads: Sequence[Load]) -> tuple[list[Load], list[str]]:
-    """Return the loads whose clients can be installed, and messages that explain the others."""
+    """Return the loads whose clients can be installed, and messages about the skipped loads."""
     one_of_each = {type(load.client): load.client for load in loads}
     problems = {kind: client.install() for kind, client in one_of_each.items()}
     messages = [

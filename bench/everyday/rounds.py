@@ -28,9 +28,9 @@ class LoadFailed(Exception):
 class Outcome:
     """The record counts, latencies and resource usage of one round.
 
-    `measured` is the number of `acknowledged` records that fall within the period that `usage`
-    covers. `unread` counts records that never reached a consumer. `surplus` counts records that a
-    consumer received twice or that were never sent.
+    `usage` covers only the measured part of the round, and `measured` is the number of acknowledged
+    records in that part. `unread` counts records that never reached a consumer. `surplus` counts
+    records that a consumer received twice or that were never sent.
     """
 
     usage: Usage
@@ -42,9 +42,10 @@ class Outcome:
     p99_ms: float = 0.0
 
     def verify(self, stored: int) -> None:
-        """Raise `LoadFailed` unless each record was stored once and, with consumers, read once.
+        """Raise `LoadFailed` unless each acknowledged record was stored exactly once.
 
-        `stored` is the number of records by which the logs grew.
+        If the load has consumers, each record must also have been read exactly once. `stored` is
+        the number of records by which the logs grew.
         """
         if stored != self.acknowledged or self.unread or self.surplus:
             raise LoadFailed(
@@ -104,7 +105,10 @@ class Program:
         raise self.failure()
 
     def failure(self) -> LoadFailed:
-        """Wait for the process to exit, and return an error with the end of its standard error."""
+        """Wait for the process to exit, and return an exception that describes the failure.
+
+        The exception's message includes the last part of the process's standard error output.
+        """
         code = self.process.wait()
         self.stderr_file.seek(0)
         stderr = self.stderr_file.read()[-2000:].strip()

@@ -12,7 +12,10 @@ MIB = 1 << 20
 
 
 def all_scenarios() -> list[Scenario]:
-    """Create all scenarios. The default scenarios take about three minutes in `make bench`."""
+    """Create all single-broker scenarios.
+
+    The scenarios that run by default take about three minutes in `make bench`.
+    """
     usual = [
         Start(),
         IdleConnections(connections=1000),

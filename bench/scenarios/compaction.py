@@ -111,10 +111,11 @@ class Compaction(Scenario):
         }
 
     def run_floor(self, directory: Path) -> Figures:
-        """Time the minimal I/O of a compaction, and the produce latency of an idle floor server.
+        """Measure the lowest possible compaction time and produce latency on this machine.
 
-        The minimal I/O is to read and checksum the log once, and to write and flush the part that
-        remains.
+        For the compaction time, read and checksum the log once, and then write and flush as much
+        data as a compaction would keep. For the latency, produce to the idle minimal server in
+        `bench.floor`.
         """
         positions = range(0, self.records * self.record_bytes, FLOOR_READ_BYTES)
         with (
@@ -162,10 +163,9 @@ class Compaction(Scenario):
         return sum(path.stat().st_size for path in logs[:-1])
 
     def _compact(self, broker: RunningBroker, topic: str, meanwhile: Callable[[], None]) -> float:
-        """Enable compaction on the topic, and return the seconds until its closed segments are
-        clean.
+        """Enable compaction on the topic, and wait until its closed segments have been compacted.
 
-        `meanwhile` is called repeatedly during the wait.
+        Return the duration in seconds. `meanwhile` is called repeatedly during the wait.
         """
         logs = sorted((broker.log_dir / f"{topic}-0").glob("*.log"))
         done = f"{topic} 0 {int(logs[-1].stem)}"

@@ -82,7 +82,8 @@ def wait_until_removed(broker: RunningBroker, topic: str) -> None:
 class SmallRequests(Scenario):
     """Sends Produce requests that each contain one 100 B record.
 
-    A single connection has eight requests in flight. With several connections, each has one.
+    If the scenario uses one connection, eight requests are in flight. If it uses several
+    connections, each connection has one request in flight.
     """
 
     def __init__(self, name: str, *, connections: int, requests: int) -> None:

@@ -37,7 +37,7 @@ CONFLUENT = "confluent-kafka"
 class ClientVariant(NamedTuple):
     """A client and the API through which it produces or consumes.
 
-    A slow producer sends only the fraction `share` of the records.
+    `share` is the fraction of the records that a producer sends. It is below 1 for slow producers.
     """
 
     measure: Callable[[Workload], Awaitable[float]]

@@ -60,7 +60,7 @@ async def aiokafka(load: Workload) -> float:
 async def confluent(load: Workload, *, defaults: bool = False) -> float:
     """Consume with confluent-kafka's `consume`, 500 records per call.
 
-    With `defaults`, librdkafka keeps its default of not checking CRCs.
+    If `defaults` is true, the consumer does not check CRCs, which is librdkafka's default.
     """
     count, seen = len(load.orders), 0
     consumer = ConfluentConsumer(

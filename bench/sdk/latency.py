@@ -31,7 +31,10 @@ Waits = dict[str, list[float]]
 
 @asynccontextmanager
 async def contestants(bootstrap: str, topic: str, value: bytes) -> AsyncIterator[Sends]:
-    """Start and warm up both producers, and yield a function for each that sends one record."""
+    """Start and warm up an SDK producer and an aiokafka producer.
+
+    For each producer, yield a function that sends one record.
+    """
     async with (
         AIOKafkaProducer(
             bootstrap_servers=bootstrap, acks="all", enable_idempotence=True

@@ -10,7 +10,10 @@ from minikafka_client import Producer
 
 _LINGER_MS = 5
 _QUEUED_AT_MOST = 40_000
-"""The number of records in about 16 MiB, the buffer size at which the SDK's `ready` waits."""
+"""The number of records that fill about 16 MiB.
+
+The SDK's `ready` method waits when the producer has buffered that much data.
+"""
 
 
 async def send(load: Workload) -> float:

@@ -62,7 +62,10 @@ def make_orders(count: int, *, seed: int, unique_keys: bool) -> list[Order]:
 
 
 def start_stopwatch() -> Stopwatch:
-    """Collect the previous client's garbage, so that it is not measured, and start a stopwatch."""
+    """Run the garbage collector, and then start a stopwatch.
+
+    This keeps the cleanup of the previously measured client's objects out of the measurement.
+    """
     gc.collect()
     return Stopwatch()
 

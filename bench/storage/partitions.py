@@ -81,7 +81,10 @@ class Partitions(Scenario):
         return figures
 
     def run_floor(self, directory: Path) -> Figures:
-        """Create a directory and two files per partition, while a client probes a floor server."""
+        """Create a directory and two files per partition, which is the least that a broker must do.
+
+        Meanwhile, a client measures the latency of the minimal server in `bench.floor`.
+        """
         probe = frames.produce(self.name, 100, 1, 0)
         with (
             tempfile.TemporaryDirectory(dir=directory) as scratch,
@@ -132,7 +135,10 @@ def _wait_figures(waits: list[float]) -> Figures:
 
 
 def restarted_s(broker: RunningBroker, names: list[str]) -> float:
-    """Kill and restart the broker. Return the seconds from its start until all partitions work."""
+    """Kill and restart the broker.
+
+    Return the number of seconds from the restart until all partitions are available.
+    """
     broker.kill()
     started = time.perf_counter()
     broker.start(traffic.TIMEOUT_S)

@@ -20,9 +20,10 @@ TOPICS = 10
 REQUESTS = 1000
 FETCH_VARIANTS = 2
 OTHER_VERSIONS = range(3, 12)
-"""The Metadata versions to cycle through.
+"""The Metadata request versions that the benchmark sends in rotation.
 
-minikafka caches encoded responses for fewer versions than these, so every request misses the cache.
+There are more versions here than minikafka keeps in its cache of encoded responses, so every
+request misses the cache.
 """
 
 

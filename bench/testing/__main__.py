@@ -68,7 +68,9 @@ def _run(plugin: str, tests: str) -> dict[str, list[tuple[float, float]]]:
 
 
 def _measure(plugin: str) -> list[float]:
-    """Return the duration in seconds of each entry of `_GOALS_MS`."""
+    """Time the fixtures of `plugin`, and return one duration in seconds per entry of
+    `_GOALS_MS`.
+    """
     one = _run(plugin, "suite.py")
     bare, three = (_run(plugin, f"without_client.py::test_{each}") for each in ("one", "three"))
     return [
@@ -91,9 +93,10 @@ import asyncio, msgpack, uuid, uvloop; os._exit(0)"""
 
 
 def _unused_plugin_overhead_ms() -> tuple[float, float]:
-    """Return the CPU time that the installed package adds to a run that uses no fixture.
+    """Return the CPU time that installing minikafka adds to a pytest run that uses no fixture.
 
-    The first value is measured with the plugin enabled, and the second with it disabled.
+    The first value is measured with minikafka's pytest plugin enabled, and the second with the
+    plugin disabled. Both are in milliseconds.
     """
     with tempfile.TemporaryDirectory() as project:
         Path(project, "test_nothing.py").write_text("def test_nothing(): pass")

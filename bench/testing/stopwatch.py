@@ -8,7 +8,10 @@ import pytest
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collectstart(collector: pytest.Collector) -> None:
-    """Print the time at which a test module is collected, when the kit starts loading a broker."""
+    """Print the time at which pytest starts to collect a test module.
+
+    The test kit starts loading a broker during that collection.
+    """
     if isinstance(collector, pytest.Module):
         _print_phase("collected", time.time(), time.time())
 

@@ -1,4 +1,7 @@
-"""The tests that the benchmark times. They use only `bootstrap`, so they run on either broker."""
+"""The tests that the benchmark times.
+
+They use only the fixture's `bootstrap` address, so they run on both minikafka and Apache Kafka.
+"""
 
 from typing import Any
 

@@ -1,4 +1,7 @@
-"""Timed tests that import no client, so that no import runs while the broker is loading."""
+"""Tests that the benchmark times, and that import no Kafka client.
+
+The broker's loading time therefore cannot overlap with the import of a client.
+"""
 
 import socket
 import struct

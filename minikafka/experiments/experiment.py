@@ -23,7 +23,7 @@ class Options:
 
     @property
     def scale(self) -> int:
-        """The factor by which loads are longer than in a quick run."""
+        """The factor by which the experiments multiply their load: 4 in a full run, otherwise 1."""
         return 4 if self.full else 1
 
 
@@ -82,7 +82,7 @@ class Experiment:
     """A question about Kafka, and the measurements that answer it.
 
     `explain` receives one `Table` per measurement and returns the `Answer`. `quick_s` and `full_s`
-    are estimated durations on two idle cores.
+    are the estimated durations of a default run and of a run with `--full`, on two idle cores.
     """
 
     name: str

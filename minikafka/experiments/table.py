@@ -50,8 +50,8 @@ class Figures:
 class Table:
     """A table of measurements.
 
-    `columns` maps the keys of the rows to headings with units. The columns of the varied settings
-    come first.
+    `columns` maps the keys of the rows to column headings, which include the unit. The columns for
+    the settings that the experiment varies come before the columns for the measured values.
     """
 
     columns: Mapping[str, str]
@@ -62,7 +62,10 @@ class Table:
         return Table(self.columns, [row for row in self.rows if cells.items() <= row.items()])
 
     def row(self, *settings: Cell) -> Figures:
-        """Return the first row whose leading cells equal `settings`, or else a row of NaN."""
+        """Return the first row whose leading cells equal `settings`.
+
+        If no row matches, return a row in which every value is NaN.
+        """
         found = self.where(**dict(zip(self.columns, settings, strict=False))).rows
         return Figures(found[0] if found else dict.fromkeys(self.columns, math.nan))
 

@@ -46,17 +46,21 @@ METHODS: Final = {"read, write": _read_and_write, "mmap": _map_and_write, "sendf
 
 
 class FileTransfer:
-    """Sends a flushed file over a blocking connection to a process that discards the data."""
+    """Sends a file over a blocking connection to a process that discards the data.
+
+    The file must already have been flushed to disk.
+    """
 
     def __init__(self, file: int, connection: socket.socket) -> None:
         self._file = file
         self._connection = connection
 
     def send(self, method: str, chunk_bytes: int, *, cold: bool = False) -> dict[str, float]:
-        """Send the whole file and return the figures of `Usage.per_volume`.
+        """Send the whole file, and return the throughput and the CPU time per GB.
 
-        The extra key `from_disk` is the percentage of the file that was read from disk. With
-        `cold`, the file is first evicted from the page cache.
+        The result has the keys of `Usage.per_volume`, and the key "from_disk" for the percentage of
+        the file that was read from disk. If `cold` is true, the file is first evicted from the page
+        cache.
         """
         size_bytes = os.fstat(self._file).st_size
         if cold:

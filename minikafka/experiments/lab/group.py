@@ -1,4 +1,7 @@
-"""A simulated consumer group that tracks partition moves and the time without a consumer."""
+"""A simulated consumer group that measures the disruption caused by rebalances.
+
+It counts how often partitions move to another member, and how long they have no consumer.
+"""
 
 import asyncio
 from collections.abc import Mapping
@@ -21,9 +24,15 @@ DISRUPTION: Final = {
 }
 
 _STABLE_AFTER_S: Final = 7.0
-"""The group is stable after this time without changes. It exceeds both heartbeat intervals."""
+"""The time without assignment changes after which the group counts as stable.
+
+It is longer than the heartbeat intervals of both the classic protocol and KIP-848.
+"""
 _FETCH_WAIT_MS: Final = 20_000
-"""A long fetch wait. Empty fetches of hundreds of members would otherwise slow the simulation."""
+"""The time for which a fetch waits for records.
+
+It is long, because frequent empty fetches from hundreds of members would slow the simulation down.
+"""
 
 
 @dataclass
@@ -43,8 +52,8 @@ class Member:
 class Group:
     """A consumer group whose members can join, leave, crash and freeze.
 
-    A partition counts as served from `on_assigned` until the start of `on_revoked`, unless its
-    member is frozen or dead.
+    A partition counts as having a consumer from the `on_assigned` callback until the start of the
+    `on_revoked` callback, unless the member that owns it is frozen or dead.
     """
 
     def __init__(
@@ -102,7 +111,11 @@ class Group:
         self._account()
 
     async def settle(self) -> dict[str, float]:
-        """Wait until the group is stable. Return the `DISRUPTION` figures since the last call."""
+        """Wait until the group is stable, and return the disruption since the previous call.
+
+        In the result, "moved" is the number of partition moves. "idle_s" is the time without a
+        consumer, summed over all partitions.
+        """
         self._account()
         while True:
             await asyncio.sleep(1)

@@ -1,4 +1,7 @@
-"""Load generators that use the SDK in real time. Each returns its results as cells of a row."""
+"""Load generators that use the SDK in real time.
+
+Each generator returns a dictionary of measured values, which can become part of a table row.
+"""
 
 import asyncio
 import statistics
@@ -30,11 +33,12 @@ async def produce_bulk(
     scatter: bool = False,
     **options: Any,
 ) -> dict[str, float]:
-    """Produce `values` repeatedly until consumers can read `size_mb` megabytes.
+    """Produce about `size_mb` megabytes by repeating `values`, and wait until they are readable.
 
-    With `scatter`, records go to the partitions in rotation, as if they had different keys. The
-    result contains the figures of `Usage.per_volume`, the `size_bytes` of the values, and the
-    topic's `record_count`.
+    If `scatter` is true, records go to the partitions in rotation, as if they had different keys.
+    The result contains the throughput and the CPU time per GB (see `Usage.per_volume`). It also
+    contains "size_bytes", the total size of the values, and "record_count", the number of records
+    written, including one warm-up record per partition.
     """
     partitions = list((await target.admin.describe_topic(topic)).partitions)
     pass_bytes = sum(map(len, values))
@@ -60,9 +64,11 @@ async def produce_bulk(
 async def consume_bulk(
     target: Target, topic: str, record_count: float, **options: Any
 ) -> dict[str, float]:
-    """Consume and decode the first `record_count` records of a topic.
+    """Consume and decode at least `record_count` records from the beginning of a topic.
 
-    Return the figures of `Usage.per_volume` for the size of their values.
+    The consumer reads whole batches, so it may read more records than requested. Return the
+    throughput and the CPU time per GB (see `Usage.per_volume`). Both are based on the total size of
+    the record values that were read.
     """
     size_bytes = 0
     watch = Stopwatch(target.pids)
@@ -80,7 +86,7 @@ async def consume_bulk(
 async def produce_singly(
     target: Target, topic: str, count: int, **options: Any
 ) -> dict[str, float]:
-    """Produce `count` records of 100 bytes one at a time, and return the `LATENCY` figures."""
+    """Produce `count` records of 100 bytes one at a time, and return the p50 and p99 latencies."""
     waits_s = []
     async with target.producer(**options) as producer:
         await _warm_up(producer, topic, [0])
@@ -96,9 +102,9 @@ async def produce_at_rate(
 ) -> dict[str, float]:
     """Produce `per_s` records a second without waiting for acknowledgements.
 
-    The result contains the `LATENCY` figures, sampled once per millisecond, and three more keys:
-    `requests_s` (requests per second), `wire_bytes` (bytes sent per record) and `broker_percent`
-    (broker CPU as a percentage of one core).
+    The result contains the p50 and p99 latencies, for which about one record per millisecond is
+    timed. It also contains "requests_s" (requests per second), "wire_bytes" (bytes sent per record)
+    and "broker_percent" (broker CPU as a percentage of one core).
     """
     samples: asyncio.Queue[tuple[float, Delivery] | None] = asyncio.Queue()
     total = round(per_s * duration_s)

@@ -1,7 +1,7 @@
 """Measures elapsed time, CPU time and memory, for the experiments and the benchmarks.
 
-Other processes can be measured on Linux only. Elsewhere their ids are unknown, and a figure for an
-empty list of processes is NaN.
+Other processes can be measured on Linux only. On other systems, their process ids are unknown, so
+callers pass an empty list of ids and the measured value is NaN.
 """
 
 import math
@@ -72,7 +72,10 @@ class Usage(NamedTuple):
         return max(self.machine_cpu_s - self.client_cpu_s - self.broker_cpu_s, 0.0) / self.elapsed_s
 
     def per_volume(self, size_bytes: int) -> dict[str, float]:
-        """Return the throughput in MB/s and the CPU seconds per GB. Units are powers of ten."""
+        """Return the throughput in MB/s, and the client's and the brokers' CPU seconds per GB.
+
+        `size_bytes` is the amount of data that was transferred. MB and GB are 10^6 and 10^9 bytes.
+        """
         return {
             "mb_s": size_bytes / 1e6 / self.elapsed_s,
             "client_cpu": self.client_cpu_s * 1e9 / size_bytes,

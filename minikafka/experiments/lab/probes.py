@@ -28,7 +28,10 @@ class Probe(ABC):
         cluster.loop.machine(host).start(self._run)
 
     def stop(self) -> float:
-        """Stop the client, and return the longest gap after any of its successes, in seconds."""
+        """Stop the client, and return the longest time that it went without a success, in seconds.
+
+        The time before the client's first successful request is not counted.
+        """
         self._cluster.loop.machines[self.host].crash(power=False)
         moments = [*self._successes_s, self._cluster.loop.now]
         return max(later - earlier for earlier, later in pairwise(moments))

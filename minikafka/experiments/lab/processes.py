@@ -1,4 +1,7 @@
-"""Starts brokers with `minikafka up`, because the test kit's hooks would distort their speed."""
+"""Starts local brokers with `minikafka up` for measurements of speed.
+
+The test kit is not used here, because its hooks would distort the brokers' speed.
+"""
 
 import asyncio
 import ctypes
@@ -62,7 +65,10 @@ async def _read_addresses(output: asyncio.StreamReader) -> str:
 
 
 def _kill_brokers(supervisor_pid: int) -> None:
-    """Send the supervisor two signals, which makes it kill the brokers without flushing data."""
+    """Send SIGTERM and SIGHUP to the `minikafka up` process.
+
+    The second signal makes that process kill its brokers without letting them flush their data.
+    """
     with suppress(ProcessLookupError):
         os.kill(supervisor_pid, signal.SIGTERM)
         os.kill(supervisor_pid, signal.SIGHUP)

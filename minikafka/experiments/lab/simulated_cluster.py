@@ -102,7 +102,10 @@ class SimulatedCluster:
 
 
 class Transcript:
-    """A log of messages, as rows with the `TRANSCRIPT` columns. Times start at the first row."""
+    """A log of the messages exchanged in a simulation, as rows with the `TRANSCRIPT` columns.
+
+    The time in each row is relative to the first row.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.rows: list[Row] = []
@@ -151,7 +154,11 @@ def simulate(
 
 @contextmanager
 def observing(owner: type, method: str, observer: Callable[..., None]) -> Iterator[None]:
-    """Patch a method during the block to call `observer(result, self, *arguments)` after it."""
+    """Patch a method for the duration of the block, so that `observer` sees each of its calls.
+
+    After the method returns, `observer` receives the return value, the instance and the positional
+    arguments.
+    """
     original = getattr(owner, method)
 
     def observed(*arguments: Any, **keywords: Any) -> Any:

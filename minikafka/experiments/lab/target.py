@@ -14,7 +14,10 @@ from minikafka_client import Admin, BrokerError, ClientError, Consumer, NewTopic
 
 _PREFIX: Final = "minikafka-bench-"
 _MAX_PARTITIONS_PER_REQUEST: Final = 5_000
-"""The most partitions to create per request. A controller allows 10,000 records per operation."""
+"""The maximum number of partitions to create in one request.
+
+A controller allows at most 10,000 metadata records per operation.
+"""
 _ALREADY_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.GROUP_ID_NOT_FOUND)
 _TOPIC_DEFAULTS: Final = {
     "min.insync.replicas": "1",
@@ -22,7 +25,10 @@ _TOPIC_DEFAULTS: Final = {
     "cleanup.policy": "delete",
     "compression.type": "producer",
 }
-"""Kafka's default topic settings. The loads rely on them, and a cluster may override them."""
+"""Kafka's default topic settings, which the load generators rely on.
+
+They are set on each topic explicitly, because an existing cluster may have other defaults.
+"""
 _DELETE_FILES_IMMEDIATELY: Final = {"log.segment.delete.delay.ms": "0"}
 
 
@@ -38,7 +44,10 @@ class Target:
 
     @asynccontextmanager
     async def producer(self, **options: Any) -> AsyncIterator[Producer]:
-        """Yield a running producer. If any record failed, raise the first error after the block."""
+        """Yield a running producer.
+
+        If any record could not be delivered, raise the first delivery error when the block exits.
+        """
         failures: list[ClientError] = []
 
         def note(topic: str, partition: int, record_count: int, failure: ClientError) -> None:

@@ -57,7 +57,7 @@ def _series(chart: Bars | Lines) -> dict[str, Table]:
 
 
 def _draw_legend(figure: Figure, chart: Bars | Lines) -> float:
-    """Draw the legend and return its height in inches, as the other drawing functions do."""
+    """Draw the legend of a chart, and return the legend's height in inches."""
     if chart.series is None:
         return 0
     names = list(_series(chart))

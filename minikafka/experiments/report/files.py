@@ -1,4 +1,7 @@
-"""Writes HTML and Markdown reports. Both raise `ExperimentError` if matplotlib is missing."""
+"""Writes HTML and Markdown reports.
+
+Writing either format raises `ExperimentError` if matplotlib is not installed.
+"""
 
 import os
 from collections.abc import Sequence

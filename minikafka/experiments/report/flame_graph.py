@@ -1,7 +1,7 @@
 """Draws a flame graph of brokers from py-spy's samples.
 
-py-spy's built-in flame graph cannot omit the supervisor process and the imports, which would hide
-the work under load.
+py-spy's built-in flame graph is not used, because it cannot omit the supervisor process and the
+time spent on imports. Those samples would obscure what the brokers do under load.
 """
 
 import re

@@ -25,7 +25,10 @@ from minikafka_client import Admin, Consumer, NewTopic, Producer, TopicPartition
 _COUNTS: Final = (1, 10, 100, 1_000, 10_000)
 _TIMEOUT_S: Final = 120
 _PER_TOPIC: Final = 1_000
-"""The most partitions per topic. A controller rejects a topic that needs over 10,000 records."""
+"""The maximum number of partitions in one topic.
+
+A controller rejects a topic whose creation needs more than 10,000 metadata records.
+"""
 
 
 @measurement(

@@ -74,9 +74,10 @@ async def _write_through_faults(kafka: Cluster, producer: Producer, topic: str, 
 
 
 def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
-    """Count the reordered, duplicated and missing records of a log that should be `range(sent)`.
+    """Count the reordered, duplicated and missing records in a log of numbered records.
 
-    A record counts as reordered if its first copy comes after a record that was sent later.
+    A correct log contains the numbers 0 to `sent - 1` in order. A record counts as reordered if its
+    first copy comes after a record that was sent later.
     """
     firsts = list(dict.fromkeys(stored))
     return {
@@ -87,7 +88,10 @@ def count_anomalies(stored: Sequence[int], sent: int) -> dict[str, int]:
 
 
 def explain(retries: Table) -> Answer:
-    """Build the answer, which compares idempotence, one request in flight, and neither."""
+    """Build the answer, which compares two ways to preserve order.
+
+    They are enabling idempotence and allowing only one request in flight.
+    """
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
         summary="""An idempotent producer preserves order and avoids duplicates at full speed.
