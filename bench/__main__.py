@@ -75,7 +75,7 @@ def arguments() -> argparse.Namespace:
         action="append",
         metavar="PREFIX",
         help=f"run only the scenarios whose names start with PREFIX; '{everyday.GROUP}' selects "
-        f"the everyday loads, and '{everyday.TLS}' selects three of them with TLS",
+        f"the everyday loads, and '{everyday.TLS}' selects three of those loads with TLS",
     )
     parser.add_argument(
         "--warm-up",
@@ -85,12 +85,16 @@ def arguments() -> argparse.Namespace:
         help="multiply the time limit for Apache Kafka's warm-up by FACTOR",
     )
     parser.add_argument(
-        "--subject", choices=software, default="minikafka", help="the broker to measure"
+        "--subject",
+        choices=software,
+        default="minikafka",
+        help="the Kafka implementation to measure",
     )
     parser.add_argument(
         "--reference",
         choices=[*software, "none"],
-        help="the broker to compare with (default: kafka, which is skipped if Java 17 or later is "
+        help="the Kafka implementation to compare with (default: kafka, which is skipped if Java "
+        "17 or later is "
         "missing or Kafka cannot be downloaded)",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)

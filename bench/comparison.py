@@ -49,7 +49,8 @@ SETTINGS = {
 def round_order(contestants: Iterable[str], number: int) -> list[str]:
     """Return the order in which the compared implementations run in round `number`.
 
-    The order is reversed in every other round.
+    The order is reversed in every other round. The measured implementation (usually minikafka)
+    always runs directly before or after each implementation that it is compared with.
     """
     subject, *others = contestants
     order = [FLOOR, *others[1:], subject, *others[:1]]

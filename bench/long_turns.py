@@ -334,7 +334,7 @@ def main() -> int:
         "--changed-partitions",
         type=int,
         default=9_999,
-        help="number of partitions that change at once; 0 skips",
+        help="number of partitions that change at once; 0 skips this part",
     )
     parser.add_argument("--serve", nargs="+", help=argparse.SUPPRESS)
     options = parser.parse_args()

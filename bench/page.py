@@ -38,8 +38,10 @@ def comparison_page(
     blocks: list[Block] = [
         *load_notices(other_load_cores),
         *map(Notice, notices),
-        f"Each figure is the median of {rounds} round(s). The ratio is the first broker's result "
-        "divided by the second broker's, computed in each round. `bench/README.md` describes the "
+        f"Each figure is the median of {rounds} round(s). The ratio is the first implementation's "
+        "result "
+        "divided by the second implementation's, computed in each round. `bench/README.md` "
+        "describes the "
         "scenarios.",
     ]
     for section in sections:
@@ -55,12 +57,14 @@ def comparison_page(
     missed = f"Goals missed in this run: {report.missed(scenarios, results, names)}."
     if len(names) == 1:
         summary = (
-            "Only one broker was measured. If Java and Maven are installed, `make bench` "
+            "Only one Kafka implementation was measured. If Java and Maven are installed, `make "
+            "bench` "
             "compares minikafka with Apache Kafka."
         )
         return Page("comparison", f"How fast is {names[0]} on this machine?", summary, blocks)
     summary = (
-        f"The brokers ran the same workloads with the same clients, in alternating rounds. {missed}"
+        "The Kafka implementations ran the same workloads with the same clients, in alternating "
+        f"rounds. {missed}"
     )
     return Page("comparison", f"How does {names[0]} compare with {names[1]}?", summary, blocks)
 

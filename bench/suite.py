@@ -19,7 +19,10 @@ def run_suite(module: str, description: str | None, scenarios: list[Scenario]) -
         "--only", action="append", choices=[each.name for each in scenarios], help=ONLY_HELP
     )
     parser.add_argument(
-        "--reference", choices=["kafka", "none"], default="kafka", help="the broker to compare with"
+        "--reference",
+        choices=["kafka", "none"],
+        default="kafka",
+        help="the Kafka implementation to compare with",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
     parser.add_argument("--strict", action="store_true", help=STRICT_HELP)

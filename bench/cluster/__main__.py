@@ -54,10 +54,12 @@ def main() -> int:
         "--subject",
         choices=["minikafka", "kafka"],
         default="minikafka",
-        help="the broker to measure",
+        help="the Kafka implementation to measure",
     )
     parser.add_argument(
-        "--reference", choices=["kafka", "none"], help="the broker to compare with (default: kafka)"
+        "--reference",
+        choices=["kafka", "none"],
+        help="the Kafka implementation to compare with (default: kafka)",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
     parser.add_argument("--strict", action="store_true", help=STRICT_HELP)

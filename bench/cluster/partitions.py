@@ -31,8 +31,10 @@ class ReplicatedPartitions(ClusterScenario):
             Figure("produced_s", "time to produce to every partition, 100 per request", "s"),
             Figure("cpu_s", "CPU of all nodes for creating and producing", "s"),
             Figure("rss_mb", "RSS of all nodes", "MB", 0.4),
-            Figure("led_s", "time from kill -9 of a node until its leaders have moved", "s"),
-            Figure("back_s", "time from its restart until all replicas are in sync", "s"),
+            Figure(
+                "led_s", "time from kill -9 of a node until its partitions have new leaders", "s"
+            ),
+            Figure("back_s", "time from the restart of a node until all replicas are in sync", "s"),
             Figure("rss_after_mb", "RSS of all nodes after the restart", "MB"),
         )
 

@@ -28,7 +28,7 @@ class OffsetsLoad(Scenario):
     fresh = True
     figures = (
         Figure("readable_s", "time from start until committed offsets are readable", "s", 0.5),
-        Figure("cpu_s", "broker CPU during that time", "s"),
+        Figure("cpu_s", "broker CPU until committed offsets are readable", "s"),
         Figure("longest_ms", "longest response time while offsets are loading", "ms"),
     )
 

@@ -47,7 +47,7 @@ class AnnouncedRequests(Scenario):
     def __init__(self, *, peers: int, announced_bytes: int) -> None:
         self.peers = peers
         self.announced_bytes = announced_bytes
-        what = f"RSS per client that announces {announced_bytes >> 20} MiB"
+        what = f"RSS per client that announces a {announced_bytes >> 20} MiB request"
         self.figures = (Figure("rss_kb_each", what, "kB", at_most=1000),)
 
     def run(self, broker: RunningBroker) -> Figures:

@@ -28,8 +28,8 @@ class Restart(Scenario):
     figures = (
         Figure("first_s", "restart after kill -9, until the first partition responds", "s", 1.0),
         Figure("all_s", "restart after kill -9, until all partitions respond", "s", 1.0),
-        Figure("cpu_s", "broker CPU for that restart", "s"),
-        Figure("rss_mb", "RSS after that restart", "MB"),
+        Figure("cpu_s", "broker CPU for the restart after kill -9", "s"),
+        Figure("rss_mb", "RSS after the restart that follows kill -9", "MB"),
         Figure("clean_s", "restart after a clean shutdown, until all partitions respond", "s", 1.0),
     )
 

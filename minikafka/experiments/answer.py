@@ -12,7 +12,7 @@ class Claim:
     """A statement in an answer, together with the measurement that checks it.
 
     `figure` is either a number that must lie within the inclusive bounds, or a boolean that must be
-    true.
+    true. If it is a number, `statement` contains "{}" where the measured value is shown.
     """
 
     statement: str
@@ -30,7 +30,8 @@ class Claim:
     def __str__(self) -> str:
         if isinstance(self.figure, bool):
             return f"{self.statement}."
-        return f"{self.statement}: {Figure(self.figure)}, expected {self._bounds()}."
+        measured = self.statement.format(Figure(self.figure))
+        return f"{measured}. The expected value is {self._bounds()}."
 
     def _bounds(self) -> str:
         low, high = Figure(self.at_least), Figure(self.at_most)
@@ -38,7 +39,7 @@ class Claim:
             return f"at most {high}" if high else "0"
         if math.isinf(high):
             return f"at least {low}"
-        return f"{low}" if low == high else f"{low} to {high}"
+        return f"{low}" if low == high else f"between {low} and {high}"
 
 
 @dataclass(frozen=True)

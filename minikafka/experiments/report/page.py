@@ -71,7 +71,7 @@ def page_of(result: Result) -> Page:
     if answer.refuted:
         summary += " (The results of this run contradict part of this answer.)"
     elif any(claim.holds is None for claim in answer.claims):
-        summary += " (This run could measure only part of this answer.)"
+        summary += " (This run could measure only part of what this answer claims.)"
     blocks = [*_answer(result, answer), *_evidence(result, answer)]
     return Page(result.experiment.name, result.experiment.question, summary, blocks)
 
@@ -131,7 +131,8 @@ def _evidence(result: Result, answer: Answer) -> Iterator[Block]:
     load = "unknown" if run.other_load_cores is None else f"{run.other_load_cores:.1f} cores"
     yield (
         f"This run was recorded on {run.date} with minikafka {run.version} and took "
-        f"{Figure(run.duration_s)} s. Machine: {run.machine}. CPU used by other programs: {load}."
+        f"{Figure(run.duration_s)} s. It ran on this machine: {run.machine}. The CPU load from "
+        f"other programs was {load}."
     )
 
 

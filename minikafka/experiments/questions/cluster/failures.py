@@ -49,8 +49,8 @@ def outages(options: Options) -> Iterator[Row]:
 
     One partition has replicas on brokers 1, 2 and 3. One client writes to it every 0.1 s with
     acks=all, and another client changes a topic setting every 0.2 s. Both have a request timeout of
-    2 s. Each fault is observed for 20 s. A gap equal to a client's interval means that the fault
-    did not affect that client.
+    2 s. Each fault is observed for 20 s. If the longest gap equals the interval at which a client
+    sends requests, the fault did not affect that client.
     """
     for fault in _FAULTS:
         yield {"fault": fault, **simulate(_inject_fault, fault, topology="3+3")}
@@ -144,58 +144,76 @@ def explain(outages: Table, split: Table) -> Answer:
             split, two brokers can both act as leader, but only one of them can commit records.""",
         finding=f"""Writes pause for {stopped.writes_s} s when the leader shuts down gracefully, and
             for {killed.writes_s} s when it is killed. They pause for {silent.writes_s} s when the
-            leader loses power, because the controller must wait for the broker session of 9 s to
-            expire. minikafka detects a killed process early because its port refuses connections,
-            whereas Apache Kafka waits for the session timeout in that case too. The new leader is
-            broker {silent.leader}, the first replica in the partition's list that is alive and in
-            sync.
+            leader loses power, because the controller must wait for the broker's session to time
+            out after 9 s. minikafka detects a killed process early because its port refuses
+            connections, whereas Apache Kafka waits for the session timeout in that case too. The
+            new leader is broker {silent.leader}, the first replica in the partition's list that is
+            alive and in sync.
 
             Writes continue when the active controller fails. Metadata changes pause for
             {controller_killed.changes_s} s after a kill and for {controller_silent.changes_s} s
             after a power loss. They resume when a majority of the controllers has elected a new
-            leader, whose log must be at least as recent as the logs of its voters. If a majority of
-            the controllers is down, metadata changes stop.""",
+            leader, whose log must be at least as recent as the logs of the controllers that vote
+            for it. If a majority of the controllers is down, metadata changes stop.""",
         advice=f"""During the network split, two brokers acted as leader for
             {acks_one.two_leaders_s} s. The old leader acknowledged {acks_all.during} records with
             acks=all, because it could not reach its followers and cannot shrink the ISR without the
             controller. It did acknowledge {acks_one.during} records with acks=1. When the network
             recovered, the old leader learned of the newer leader epoch and truncated its log
-            (KIP-101). That removed these records and the last few from before the split,
-            {acks_one.lost} in total.
+            (KIP-101). The truncation removed those acks=1 records and the last few records from
+            before the split, {acks_one.lost} records in total.
 
             Use acks=all, and keep `delivery.timeout.ms` well above the sum of the broker session
             timeout and `request.timeout.ms`.""",
         charts=_charts(outages, split),
         claims=[
             Claim(
-                "When the leader loses power, writes pause for about one broker session (s)",
+                "When the leader loses power, writes pause for about one broker session timeout. "
+                "The pause lasted {} s",
                 silent.writes_s,
                 7,
                 15,
             ),
             Claim(
-                "The next replica in the list becomes the leader (broker id)", silent.leader, 2, 2
+                "The next replica in the partition's replica list becomes the leader. The new "
+                "leader's broker id was {}",
+                silent.leader,
+                2,
+                2,
             ),
             Claim(
-                "Writes continue when controllers fail (longest pause in s)",
+                "Writes continue when controllers fail. The longest gap between writes was {} s",
                 max(each.writes_s for each in controllers),
                 at_most=0.3,
             ),
             Claim(
-                "Metadata changes stop without a majority of the controllers (pause in s)",
+                "Metadata changes stop when a majority of the controllers is down. The pause "
+                "lasted {} s",
                 no_quorum.changes_s,
                 at_least=19,
             ),
             Claim(
-                "Two brokers act as leader during the split (s)", acks_one.two_leaders_s, at_least=1
+                "Two brokers act as leader during the network split. This state lasted {} s",
+                acks_one.two_leaders_s,
+                at_least=1,
             ),
             Claim(
-                "The old leader acknowledges no acks=all writes during the split (records)",
+                "The old leader acknowledges no acks=all writes during the network split. It "
+                "acknowledged {} records",
                 acks_all.during,
                 at_most=0,
             ),
-            Claim("acks=1 loses records in the split (records)", acks_one.lost, at_least=1),
-            Claim("acks=all loses no records in any of these faults (records)", lost, at_most=0),
+            Claim(
+                "A producer with acks=1 loses records in the network split. It lost {} records",
+                acks_one.lost,
+                at_least=1,
+            ),
+            Claim(
+                "Producers with acks=all lose no records in any of these faults. They lost {} "
+                "records",
+                lost,
+                at_most=0,
+            ),
         ],
     )
 

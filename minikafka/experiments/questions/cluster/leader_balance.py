@@ -75,20 +75,21 @@ def explain(leaders: Table) -> Answer:
     in_sync_s, leads_s = first_s(in_sync=30), first_s(restarted=10)
     return Answer(
         summary="""A restarted broker rejoins as a follower of all its partitions. Automatic leader
-            rebalancing makes it their leader again at the next check, by default within five
-            minutes.""",
+            rebalancing gives the broker its leaderships back when the controller next checks the
+            balance, by default within five minutes.""",
         finding=f"""When the broker shuts down, it hands the leadership of its
-            {leaders.row("true", 0).restarted} partitions to the other brokers. It is back in sync
-            at {in_sync_s} s but leads no partitions, while the busiest broker leads
-            {manual.busiest} of 30. With automatic rebalancing, the controller moves the leadership
-            back at {leads_s} s. Without automatic rebalancing, the restarted broker still leads
-            {manual.restarted} partitions at the end of the run.""",
+            {leaders.row("true", 0).restarted} partitions to the other brokers. The broker is back
+            in sync {in_sync_s} s after the start of the run, but it leads no partitions, while the
+            busiest broker leads {manual.busiest} of the 30 partitions. With automatic rebalancing,
+            the controller moves the leadership back {leads_s} s after the start of the run. Without
+            automatic rebalancing, the restarted broker still leads {manual.restarted} partitions at
+            the end of the run.""",
         advice="""Leaders handle the client requests, so the other brokers carry extra load until
             the leadership moves back. Leave `auto.leader.rebalance.enable` on, or run a preferred
-            leader election after each restart (`Admin.elect_leaders`, KIP-183). Both make the first
-            replica in each partition's replica list its leader again. Neither moves data or takes
-            load into account. If the replica lists themselves are unbalanced, for example after you
-            add a broker, you need a partition reassignment.""",
+            leader election after each restart (`Admin.elect_leaders`, KIP-183). Both methods move
+            the leadership of each partition back to the first replica in its replica list. Neither
+            method moves data or takes load into account. If the replica lists themselves are
+            unbalanced, for example after you add a broker, you need a partition reassignment.""",
         charts=[
             Lines(
                 "Leadership of a broker that restarts after 10 s",
@@ -101,18 +102,21 @@ def explain(leaders: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Without automatic rebalancing, the restarted broker leads nothing (partitions)",
+                "Without automatic rebalancing, the restarted broker does not become a leader "
+                "again. At the end of the run, it led {} partitions",
                 manual.restarted,
                 at_most=0,
             ),
             Claim(
-                "With automatic rebalancing, the busiest broker leads a third of the partitions",
+                "With automatic rebalancing, the busiest broker leads a third of the partitions. "
+                "At the end of the run, it led {} partitions",
                 automatic.busiest,
                 10,
                 10,
             ),
             Claim(
-                "Leadership moves back only at the next imbalance check (delay in s)",
+                "Leadership moves back only at the next imbalance check. It moved {} s after the "
+                "restarted broker was in sync",
                 leads_s - in_sync_s,
                 1,
                 _CHECK_S,
@@ -124,8 +128,8 @@ def explain(leaders: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="leader-balance",
     question="Why are partition leaders unbalanced after a restart, and how do I fix that?",
-    expectation="""Nothing forces a healthy leader to step down, so the imbalance should
-        persist.""",
+    expectation="""Nothing forces a healthy leader to step down, so leadership should stay unevenly
+        distributed after a broker restarts.""",
     measurements=(leaders,),
     explain=explain,
     quick_s=2,

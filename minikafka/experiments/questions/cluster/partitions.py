@@ -172,9 +172,10 @@ def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
     one, three, five, six, twelve = (consumers.row(count).per_s for count in (1, 3, 5, 6, 12))
     each_kb = ratio(1000 * (many.memory - few.memory), most - 10)
     return Answer(
-        summary="""Create one partition for each consumer that must work in parallel, plus some for
-            growth. Extra consumers stay idle. Extra partitions reduce throughput, use memory and
-            slow down failover.""",
+        summary="""Create one partition for each consumer that must work in parallel, plus some
+            spare partitions for growth. If a group has more consumers than partitions, the extra
+            consumers stay idle. Extra partitions reduce throughput, use memory and slow down
+            failover.""",
         finding=f"""On a topic with six partitions, one consumer processes {one} records a second,
             six consumers process {six}, and twelve process {twelve}. Five consumers ({five} records
             a second) are no faster than three ({three}), because one of the five still has two
@@ -185,15 +186,16 @@ def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
             from {few.p50_ms} to {many.p50_ms} ms, and the duration of a rebalance from
             {few.rebalance_ms} to {many.rebalance_ms} ms. Each partition uses {each_kb} kB of broker
             memory. Failover takes {fast} s with 10 partitions and {slow} s with {most_failed}.""",
-        advice=f"""Divide the peak record rate by the rate that one consumer can process. Round the
-            result up to a number with many divisors, such as 12, 24 or 60. More partitions raise
-            the write throughput only if they spread the load over more brokers or disks.
+        advice=f"""To choose a partition count, divide the peak record rate by the rate that one
+            consumer can process. Round the result up to a number with many divisors, such as 12, 24
+            or 60. More partitions raise the write throughput only if they spread the load over more
+            brokers or disks.
 
             A single application does not need millions of partitions. To keep each customer's
             records in order, use the customer as the key instead of creating a partition per
-            customer. Such numbers arise only on platforms with thousands of tenants and many
-            brokers. Extrapolating from this run, a million partitions would use {each_kb} GB of
-            memory before replication.""",
+            customer. Millions of partitions arise only on platforms with thousands of tenants and
+            many brokers. Extrapolating from this run, a million partitions would use {each_kb} GB
+            of memory before replication.""",
         charts=[
             Lines("Throughput of a group on six partitions", consumers, "consumers", "per_s"),
             Lines(
@@ -208,26 +210,33 @@ def explain(cost: Table, failover: Table, consumers: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Six consumers are faster than one (throughput ratio)", ratio(six, one), at_least=5
+                "Six consumers are faster than one. Their throughput was {} times that of one "
+                "consumer",
+                ratio(six, one),
+                at_least=5,
             ),
             Claim(
-                "Twelve consumers are no faster than six (throughput ratio)",
+                "On six partitions, twelve consumers are no faster than six. The ratio of their "
+                "throughputs was {}",
                 ratio(twelve, six),
                 at_most=1.05,
             ),
             Claim(
-                "Five consumers are no faster than three (throughput ratio)",
+                "On six partitions, five consumers are no faster than three. The ratio of their "
+                "throughputs was {}",
                 ratio(five, three),
                 at_most=1.05,
             ),
             Claim(
-                "Many partitions reduce producer throughput (ratio to 10 partitions)",
+                "Many partitions reduce a producer's throughput. With the most partitions, the "
+                "throughput was {} times that with 10 partitions",
                 ratio(many.mb_s, few.mb_s),
                 at_most=0.8,
             ),
-            Claim("Partitions use broker memory (kB per partition)", each_kb, at_least=1),
+            Claim("Partitions use broker memory. Each partition used {} kB", each_kb, at_least=1),
             Claim(
-                "Many partitions slow down failover (ratio to 10 partitions)",
+                "Many partitions slow down failover. With the most partitions, failover took {} "
+                "times as long as with 10 partitions",
                 ratio(slow, fast),
                 at_least=1,
             ),
@@ -239,8 +248,8 @@ EXPERIMENT: Final = Experiment(
     name="partitions",
     question="How many partitions and consumers does a topic need?",
     expectation="""A group assigns each partition to one consumer, so adding consumers should stop
-        helping once each partition has one. The cost of partitions should keep growing with their
-        number.""",
+        helping once there are as many consumers as partitions. The cost of partitions should keep
+        growing with their number.""",
     measurements=(cost, failover, consumers),
     explain=explain,
     quick_s=40,

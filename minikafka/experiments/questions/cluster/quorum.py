@@ -25,7 +25,7 @@ _NO_IDLE_RECORDS: Final = {"metadata.max.idle.interval.ms": "0"}
 
 @measurement(Environment.SIMULATION, TRANSCRIPT)
 def election(options: Options) -> Iterator[Row]:
-    """The leader of three controllers loses power.
+    """The quorum has three controllers, and its leader loses power.
 
     Each message is listed at the time of its arrival, so messages to the dead controller do not
     appear.
@@ -120,19 +120,20 @@ def explain(election: Table, commit: Table) -> Answer:
         summary="""The controllers store the metadata in a Raft log. A majority of them elects the
             leader of that log, and a record is committed once a majority has written it to
             disk.""",
-        finding=f"""After {asked[0]} ms without a leader, a follower asks the other follower whether
-            it would vote for it. A controller that still considers the leader alive refuses this
-            pre-vote (KIP-996), so a single controller with a bad connection cannot depose a healthy
-            leader. Once the pre-vote is granted, the candidate increments the epoch and requests
-            real votes. A controller votes only once per epoch, and only for a candidate whose log
-            is at least as recent as its own. The candidate needs two of the three votes, including
-            its own, and becomes the leader at {leads[0]} ms.""",
+        finding=f"""After {asked[0]} ms without a leader, one follower becomes a candidate and asks
+            whether the other follower would vote for it. A controller that still considers the
+            leader alive refuses this pre-vote (KIP-996), so a single controller with a bad
+            connection cannot depose a healthy leader. Once the pre-vote is granted, the candidate
+            increments the epoch and requests real votes. A controller votes only once per epoch,
+            and only for a candidate whose log is at least as recent as its own. The candidate needs
+            two of the three votes, including its own, and becomes the leader {leads[0]} ms after
+            the old leader failed.""",
         advice=f"""Followers pull records with Fetch requests (KIP-595) and flush them to disk. They
             acknowledge the records by fetching from the next offset. The leader commits the new
             topic after {committed_ms} ms, when {copies} of 3 controllers have it on disk, and does
-            not wait for the distant follower. Any two majorities have a controller in common, so
-            every future leader has every committed record. Brokers replicate the same log without
-            voting, and this log replaces ZooKeeper (KIP-500).
+            not wait for the follower with the slower link. Any two majorities have a controller in
+            common, so every future leader has every committed record. Brokers replicate the same
+            log without voting, and this log replaces ZooKeeper (KIP-500).
 
             Run three controllers to tolerate one failure, or five to tolerate two.""",
         charts=[
@@ -146,7 +147,8 @@ def explain(election: Table, commit: Table) -> Answer:
                 sum(ms <= leads[0] for ms in granted) >= 2,
             ),
             Claim(
-                "A commit waits for a majority, but not for all controllers (copies on disk)",
+                "A commit waits for a majority of the controllers, but not for all of them. At "
+                "the time of the commit, {} controllers had the record on disk",
                 copies,
                 2,
                 2,

@@ -47,9 +47,10 @@ _LOADS: Final = {"bursts": _bursts, "slow follower": _slow_follower}
 def lag(options: Options) -> Iterator[Row]:
     """A partition has three replicas and a minimum ISR of 2.
 
-    A probe writes to it twice a second with acks=all. In the case "bursts", another producer writes
-    three bursts with acks=1, and the followers need 4 s to copy each burst. In the case "slow
-    follower", one follower's network link carries only a tenth of the write rate for one minute.
+    A producer writes to it twice a second with acks=all. In the case "bursts", another producer
+    writes three bursts with acks=1, and the followers need 4 s to copy each burst. In the case
+    "slow follower", one follower's network link carries only a tenth of the write rate for one
+    minute.
     """
     for load, limit_ms in product(_LOADS, _LIMITS_MS):
         settings = {"replica.lag.time.max.ms": str(limit_ms)}
@@ -85,9 +86,9 @@ def explain(lag: Table) -> Answer:
     short_limit, medium_limit, _ = (lag.row("bursts", limit) for limit in _LIMITS_MS)
     short, medium, long = (lag.row("slow follower", limit).gap_s for limit in _LIMITS_MS)
     return Answer(
-        summary="""Set it higher than the time that followers need to copy your largest burst of
-            writes. Keep it below the time for which you can let one slow follower stall `acks=all`
-            writes.""",
+        summary="""Set this limit higher than the time that followers need to copy your largest
+            burst of writes. However, one slow follower can stall `acks=all` writes for up to about
+            1.5 times the limit, so keep the limit low enough that you can accept such a stall.""",
         finding=f"""With a limit of 1 s, three bursts cause {short_limit.removals} removals of
             healthy followers from the ISR. For {short_limit.below_min_s} s, the partition then has
             too few in-sync replicas to accept acks=all writes. With a limit of 10 s, there are
@@ -117,12 +118,14 @@ def explain(lag: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "A limit shorter than a burst removes healthy followers (removals)",
+                "If the limit is shorter than the time needed to copy a burst, healthy followers "
+                "are removed from the ISR. With a limit of 1 s, there were {} removals",
                 short_limit.removals,
                 at_least=3,
             ),
             Claim(
-                "A limit longer than a burst removes no followers (removals)",
+                "If the limit is longer than the time needed to copy a burst, no followers are "
+                "removed from the ISR. With a limit of 10 s, there were {} removals",
                 medium_limit.removals,
                 at_most=0,
             ),
@@ -131,7 +134,8 @@ def explain(lag: Table) -> Answer:
                 short < medium < long,
             ),
             Claim(
-                "With a limit of 30 s, the stall ends within about 1.5 times the limit (s)",
+                "With a limit of 30 s, a slow follower stalls writes for at most about 1.5 times "
+                "the limit. The stall lasted {} s",
                 long,
                 at_most=46,
             ),
@@ -142,8 +146,8 @@ def explain(lag: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="replica-lag",
     question="How should I set `replica.lag.time.max.ms`?",
-    expectation="""A short limit should mistake bursts of writes for follower failures. A long limit
-        should let a slow follower stall producers.""",
+    expectation="""With a short limit, the leader should mistake bursts of writes for follower
+        failures. A long limit should let a slow follower stall producers.""",
     measurements=(lag,),
     explain=explain,
     quick_s=4,

@@ -76,10 +76,10 @@ async def cost(options: Options) -> AsyncIterator[Row]:
 def network(options: Options) -> Iterator[Row]:
     """A producer writes 1,000 JSON events, and a consumer reads them once.
 
-    The first rows use one event per batch. Each row that starts with "+" adds one optimization to
-    the row above. Every broker is in a different rack. The producer is in the leader's rack, and
-    the consumer is in a follower's rack. The byte counts include requests and packet headers, and
-    are divided by the size of the events.
+    In the first three rows, each batch holds one event. Each row that starts with "+" adds one
+    optimization to the row above. Every broker is in a different rack. The producer is in the
+    leader's rack, and the consumer is in a follower's rack. The byte counts include requests and
+    packet headers, and are divided by the size of the events.
     """
     for name, setup in _SETUPS.items():
         yield {"setup": name, **simulate(_count_bytes, setup, topology="1+3")}
@@ -136,14 +136,15 @@ def explain(cost: Table, network: Table) -> Answer:
             {single.total} bytes of network traffic with one replica and {triple.total} with three.
             Batching reduces that to {batched.total} bytes, and adding gzip reduces it to
             {compressed.total}. If the consumer reads from the follower in its own rack, the traffic
-            between racks falls from {compressed.cross_rack} to {nearby.cross_rack} bytes.""",
+            between racks falls from {compressed.cross_rack} to {nearby.cross_rack} bytes per byte
+            of JSON.""",
         advice="""Reduce the size of the data before you reduce the number of replicas. Every byte
             that the producer saves is saved again for each replica and each consumer. Fetching from
             followers (KIP-392: `client.rack`, `broker.rack` and `replica.selector.class`) does not
             reduce the total traffic, but it helps if you pay for traffic between zones.
 
-            Local brokers share the cores of one machine, so replication reduces their throughput
-            more than it would on three machines.""",
+            In this experiment, local brokers share the cores of one machine, so replication reduces
+            their throughput more than it would on three machines.""",
         charts=[
             Bars("Total network traffic per byte of JSON", network, "setup", "total"),
             Bars("Traffic between racks per byte of JSON", network, "setup", "cross_rack"),
@@ -151,28 +152,32 @@ def explain(cost: Table, network: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Three replicas use three times the disk space (ratio to one replica)",
+                "Three replicas use three times the disk space of one replica. The measured ratio "
+                "was {}",
                 ratio(three.disk, one.disk),
                 2.9,
                 3.1,
             ),
             Claim(
-                "Three replicas use more CPU (ratio to one replica)",
+                "Three replicas use more CPU than one replica. They used {} times as much",
                 ratio(three.broker_cpu, one.broker_cpu),
                 at_least=1.5,
             ),
             Claim(
-                "Three replicas have a higher latency (ratio to one replica)",
+                "Writes to three replicas take longer than writes to one replica. The median "
+                "latency was {} times as high",
                 ratio(three.p50_ms, one.p50_ms),
                 at_least=1.2,
             ),
             Claim(
-                "Three replicas with batching and gzip cause less traffic than one without (ratio)",
+                "Three replicas with batching and gzip cause less network traffic than one "
+                "replica with neither. They caused {} times as much traffic",
                 ratio(compressed.total, single.total),
                 at_most=1,
             ),
             Claim(
-                "Fetching from a follower reduces the traffic between racks (ratio)",
+                "Fetching from a follower reduces the traffic between racks. That traffic was {} "
+                "times as high as when the consumer fetched from the leader",
                 ratio(nearby.cross_rack, compressed.cross_rack),
                 at_most=0.8,
             ),

@@ -97,9 +97,10 @@ def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
     third, late = heartbeats.row(3_000).expelled, heartbeats.row(8_000).expelled
     return Answer(
         summary="""Three replicas with a minimum ISR of two is the smallest setup that tolerates a
-            failure and still stores two copies. The limit of five in-flight requests matches a
-            constant in the broker. A heartbeat interval of a third of the session timeout is a
-            safety margin. The measurements support all three.""",
+            failure and still stores two copies. The limit of five in-flight requests matches the
+            number of batches that the broker remembers for each producer. A heartbeat interval of a
+            third of the session timeout is a safety margin. The measurements support all three
+            recommendations.""",
         finding=f"""With three replicas and a minimum ISR of two, writes continue while
             {usual.tolerated} broker is down, and each write still has {usual.copies} copies. Every
             other setup with up to three replicas loses one of these two properties.
@@ -111,13 +112,13 @@ def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
             A group member survives a pause of up to the session timeout minus one heartbeat
             interval. With a session timeout of 9 s, {third} of ten 5 s pauses remove the member
             from its group if it sends a heartbeat every 3 s. With a heartbeat every 8 s, {late} of
-            the ten pauses do.""",
-        advice="""These three recommendations follow from the protocol, so they apply on any
-            hardware. Other defaults are judgments about typical workloads, and Kafka has changed
-            them over time: `linger.ms` from 0 to 5 (KIP-1030), the consumer's session timeout from
-            10 to 45 s (KIP-735), and `replica.lag.time.max.ms` from 10 to 30 s (KIP-537). The
-            experiments `batching`, `rebalances` and `replica-lag` measure the old and the new value
-            of each.""",
+            the ten pauses remove it.""",
+        advice="""The recommendations for replicas, in-flight requests and heartbeats follow from
+            the protocol, so they apply on any hardware. Other defaults are judgments about typical
+            workloads, and Kafka has changed them over time: `linger.ms` from 0 to 5 (KIP-1030), the
+            consumer's session timeout from 10 to 45 s (KIP-735), and `replica.lag.time.max.ms` from
+            10 to 30 s (KIP-537). The experiments `batching`, `rebalances` and `replica-lag` measure
+            the old and the new value of each setting.""",
         charts=[
             Bars(
                 "Availability: broker failures that writes survive", replicas, "setup", "tolerated"
@@ -132,22 +133,26 @@ def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Only 3 replicas with a minimum ISR of 2 survive a failure and keep two copies",
+                "Of the setups tested, only three replicas with a minimum ISR of 2 survive a "
+                "broker failure and still keep two copies of each write",
                 safe == ["3 / 2"],
             ),
             Claim(
-                "The broker recognizes retries of a producer's last five batches (batches)",
+                "The broker recognizes retries of a producer's last five batches. It recognized "
+                "the last {} batches",
                 window,
                 5,
                 5,
             ),
             Claim(
-                "With a heartbeat every 3 s, the member survives the pauses (removals)",
+                "With a heartbeat every 3 s, the member stays in the group during its pauses. The "
+                "number of removals was {}",
                 third,
                 at_most=0,
             ),
             Claim(
-                "With a heartbeat every 8 s, the member is removed from the group (removals)",
+                "With a heartbeat every 8 s, a pause can remove the member from the group. The "
+                "number of removals was {}",
                 late,
                 at_least=1,
             ),
@@ -158,8 +163,8 @@ def explain(replicas: Table, in_flight: Table, heartbeats: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="usual-values",
     question="Where do the commonly recommended settings come from, and are they right?",
-    expectation="""If there is a reason for a recommended value, something should break just beyond
-        that value.""",
+    expectation="""If there is a reason for a recommended value, a slightly higher or lower value
+        should cause a measurable problem.""",
     measurements=(replicas, in_flight, heartbeats),
     explain=explain,
     quick_s=3,

@@ -37,7 +37,8 @@ def system_calls(options: Options) -> Iterator[Row]:
     """A process sends a file to another process over a loopback socket, without a broker.
 
     The file is split into responses that each have a small header. For a cold cache, the file is
-    first evicted from the page cache. The disk or a hypervisor may still cache it.
+    first evicted from the page cache. The disk or a hypervisor may still have the file in its own
+    cache.
     """
     cases = [("warm", chunk) for chunk in _CHUNKS_KIB] + [("cold", 1_024)] * CAN_EVICT
     with file_transfer(64 * options.scale) as transfer:
@@ -109,18 +110,19 @@ def explain(calls: Table, broker: Table) -> Answer:
             CPU-seconds per GB with read and write, {mapped.client_cpu} with mmap, and
             {direct.client_cpu} with sendfile. For 4 KiB responses, it spends
             {small_copied.client_cpu} with read and write and {small_direct.client_cpu} with
-            sendfile, which needs a separate write for the header. With a cold cache, sendfile
-            reaches {cold_direct.mb_s} MB/s instead of {direct.mb_s}, and read and write reaches
-            {cold_copied.mb_s} MB/s instead of {copied.mb_s}.
+            sendfile, which needs a separate write for the header. With sendfile, throughput is
+            {cold_direct.mb_s} MB/s from a cold cache and {direct.mb_s} MB/s from a warm cache. With
+            read and write, it is {cold_copied.mb_s} MB/s from a cold cache and {copied.mb_s} MB/s
+            from a warm cache.
 
             A complete broker that serves 1 MiB fetches spends {writing} CPU-seconds per GB with
             read and write, {sending} with sendfile, and {encrypting} with TLS.""",
-        advice="""Using read and write copies each byte twice, and using mmap copies it once.
-            sendfile only passes references to pages. Kafka can use sendfile because a batch has the
-            same format on disk and on the network. To benefit from it, leave enough memory for the
-            page cache, and make fetches larger with `fetch.min.bytes`. On the loopback interface
-            the sender also does some of the receiver's work, so the ratios will differ on a real
-            network.
+        advice="""Sending a file with the read and write system calls copies each byte twice, and
+            using mmap copies it once. sendfile only passes references to pages. Kafka can use
+            sendfile because a batch has the same format on disk and on the network. To benefit from
+            it, leave enough memory for the page cache, and make fetches larger with
+            `fetch.min.bytes`. On the loopback interface the sender also does some of the receiver's
+            work, so the ratios will differ on a real network.
 
             With TLS, the bytes on the network differ from the bytes on disk. Like Apache Kafka,
             minikafka then reads and encrypts the data separately for each consumer. Allow for that
@@ -128,32 +130,38 @@ def explain(calls: Table, broker: Table) -> Answer:
         charts=_charts(calls),
         claims=[
             Claim(
-                "For 1 MiB responses, sendfile uses less CPU than read and write (ratio)",
+                "For 1 MiB responses, sendfile uses less CPU than read and write. It used {} "
+                "times as much",
                 ratio(direct.client_cpu, copied.client_cpu),
                 at_most=0.8,
             ),
             Claim(
-                "For 4 KiB responses, sendfile saves little or no CPU (ratio)",
+                "For 4 KiB responses, sendfile saves little or no CPU. It used {} times as much "
+                "CPU as read and write",
                 ratio(small_direct.client_cpu, small_copied.client_cpu),
                 at_least=0.8,
             ),
             Claim(
-                "With a cold cache, the file was read from disk (%)",
+                "With a cold cache, the file is read from disk. In this run, {}% of the file came "
+                "from disk",
                 cold_direct.from_disk,
                 at_least=90,
             ),
             Claim(
-                "A cold cache is slower than a warm cache (throughput ratio)",
+                "Sending from a cold cache is slower than sending from a warm cache. With "
+                "sendfile, the throughput was {} times as high",
                 ratio(cold_direct.mb_s, direct.mb_s),
                 at_most=1,
             ),
             Claim(
-                "For 1 MiB fetches, the broker uses less CPU with sendfile (ratio)",
+                "For 1 MiB fetches, the broker uses less CPU with sendfile than with read and "
+                "write. It used {} times as much",
                 ratio(sending, writing),
                 at_most=1,
             ),
             Claim(
-                "TLS uses more CPU than unencrypted read and write (ratio)",
+                "The broker uses more CPU with TLS than with unencrypted read and write. It used "
+                "{} times as much",
                 ratio(encrypting, writing),
                 at_least=1,
             ),

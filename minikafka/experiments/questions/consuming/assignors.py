@@ -68,8 +68,8 @@ def departure(options: Options) -> Iterator[Row]:
     """One member leaves a group that reads two topics, each with 1.5 partitions per member.
 
     A member needs 1 s to finish its work when partitions are revoked. All timeouts have their
-    defaults. The member that leaves is a third of the way through the sorted member ids. For other
-    positions, range moves more or fewer partitions.
+    defaults. The member that leaves is a third of the way through the sorted member ids. With the
+    range assignor, the number of partitions that move depends on that position.
     """
     for size, name in product((3, 10, 20, 50, 200) if options.full else (3, 20, 200), PROTOCOLS):
         yield {"members": size, "assignor": name, **simulate(_leave, size, PROTOCOLS[name])}
@@ -164,51 +164,58 @@ def explain(departure: Table, custom: Table) -> Answer:
     incremental_s = max(cooperative.idle_s, modern.idle_s)
     return Answer(
         summary="""Use the KIP-848 protocol, or cooperative-sticky with the classic protocol. Both
-            move only the partitions that have to move, and keep consuming the others. The benefit
-            grows with the size of the group.""",
-        finding=f"""When one of 200 members leaves, range moves {ranged.moved} of 600 partitions,
-            round-robin moves {robin.moved}, sticky moves {sticky.moved}, cooperative-sticky moves
-            {cooperative.moved}, and the broker's assignor (KIP-848) moves {modern.moved}.
+            move only the partitions that have to move, and the members keep consuming the other
+            partitions. The benefit grows with the size of the group.""",
+        finding=f"""When one of 200 members leaves, the range assignor moves {ranged.moved} of 600
+            partitions, round-robin moves {robin.moved}, sticky moves {sticky.moved},
+            cooperative-sticky moves {cooperative.moved}, and the broker's assignor (KIP-848) moves
+            {modern.moved}.
 
-            Sticky (KIP-54) still revokes all partitions first, so processing stops for
+            The sticky assignor (KIP-54) still revokes all partitions first, so processing stops for
             {sticky.idle_s} s, summed over all partitions. That sum is {cooperative.idle_s} s with
             cooperative-sticky (KIP-429). It is {modern.idle_s} s with KIP-848, whose members send
             heartbeats less often and so learn of changes later.
 
-            Range gives the leftover partitions of every topic to the same members. The members'
-            partition counts therefore differ by up to {ranged.spread}, compared with
-            {cooperative.spread} for cooperative-sticky.""",
-        advice=f"""Use range for joins, where one member needs the same partition number of several
-            topics. Write a custom assignor only if equal partition counts do not mean equal work.
-            With cooperative-sticky, the busiest member gets {usual[0]} times its fair share of the
-            load when the machines differ in speed, and {usual[1]} times when the partitions differ
-            in traffic. The two assignors below reduce that to {own[0]:.1f} and {own[1]:.1f}. To use
-            one, pass it to the consumer, as in `Consumer(assignors=[by_capacity(4)])`. Both require
-            the classic protocol, and neither is sticky.""",
+            If a topic's partitions cannot be divided evenly, the range assignor gives the leftover
+            partitions to the same members for every topic. The members' partition counts therefore
+            differ by up to {ranged.spread}, compared with {cooperative.spread} for
+            cooperative-sticky.""",
+        advice=f"""Use the range assignor for joins, where one member needs the same partition
+            number of several topics. Write a custom assignor only if equal partition counts do not
+            mean equal work. With cooperative-sticky, the busiest member gets {usual[0]} times its
+            fair share of the load when the machines differ in speed, and {usual[1]} times when the
+            partitions differ in traffic. The two assignors below reduce those factors to
+            {own[0]:.1f} and {own[1]:.1f}. To use one, pass it to the consumer, as in
+            `Consumer(assignors=[by_capacity(4)])`. Both require the classic protocol, and neither
+            is sticky.""",
         charts=_charts(departure, custom),
         claims=[
             Claim(
-                "The sticky assignors move only the partitions of the member that left "
-                "(partitions)",
+                "The sticky assignors and KIP-848 move only the partitions of the member that "
+                "left. None of them moved more than {} partitions",
                 max(sticky.moved, cooperative.moved, modern.moved),
                 at_most=5,
             ),
             Claim(
-                "Range and round-robin move many more (partitions)",
+                "The range and round-robin assignors move many more partitions than the sticky "
+                "assignors. The better of the two moved {} partitions",
                 min(ranged.moved, robin.moved),
                 at_least=20,
             ),
             Claim(
-                "An eager rebalance pauses processing for longer than an incremental one (ratio)",
+                "An eager rebalance pauses processing for longer than an incremental rebalance. "
+                "Summed over all partitions, the pause was {} times as long",
                 ratio(sticky.idle_s, incremental_s),
                 at_least=10,
             ),
             Claim(
-                "Range balances partitions less evenly than cooperative-sticky",
+                "The range assignor balances partitions less evenly than the cooperative-sticky "
+                "assignor",
                 ranged.spread > cooperative.spread,
             ),
             Claim(
-                "The custom assignors balance the load (busiest member's load / fair share)",
+                "The custom assignors balance the load. The ratio of the busiest member's load to "
+                "its fair share was {}",
                 max(own),
                 at_most=1.1,
             ),
@@ -220,9 +227,10 @@ def explain(departure: Table, custom: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="assignors",
     question="Which assignor should a consumer group use?",
-    expectation="""Range and round-robin ignore the previous owner of a partition, so they should
-        move many partitions. Sticky should move few partitions but pause all of them. The
-        incremental protocols should pause only the partitions that move.""",
+    expectation="""The range and round-robin assignors ignore the previous owner of a partition, so
+        they should move many partitions. The sticky assignor should move few partitions but pause
+        every partition. The incremental protocols (cooperative-sticky and KIP-848) should pause
+        only the partitions that move.""",
     measurements=(departure, custom),
     explain=explain,
     quick_s=28,

@@ -103,8 +103,9 @@ def waits(options: Options) -> Iterator[Row]:
     In the case "some slow", five of the jobs take 5 s. In the case "some failing", five jobs fail
     five times, about a second apart, and then go to a dead-letter topic. Each worker runs one job
     at a time. A worker in the consumer group is a `Service` that preserves the order of each
-    partition, and a worker in the queue is a `ShareService`. The waiting time runs from the write
-    of a normal job until its handler starts.
+    partition, and a worker in the queue is a `ShareService`. The waiting time is measured for jobs
+    that are neither slow nor failing. It runs from when the job is written until its handler
+    starts.
     """
     # This logger would report every record that goes to the dead-letter topic.
     logger = logging.getLogger("minikafka_client.service")
@@ -151,7 +152,7 @@ def explain(waits: Table) -> Answer:
     )
     small_group, group, small_queue, queue = _SETUPS
     return Answer(
-        summary="""Use a queue when jobs are independent and vary in duration. If it has more
+        summary="""Use a queue when jobs are independent and vary in duration. If the queue has more
             workers than partitions, a slow or failing job delays almost no other jobs. Use a
             consumer group when order matters.""",
         finding=f"""In a consumer group with four workers, five slow jobs delay
@@ -164,11 +165,11 @@ def explain(waits: Table) -> Answer:
             While five failing jobs are being retried, they delay {failing[group].late} other jobs
             in the consumer group and {failing[queue].late} in the queue.""",
         advice=f"""Use a share group (KIP-932) for independent jobs, with several workers per
-            partition or several handlers per worker. The drawback is that order is lost. The queue
-            finished {slow[queue].overtaken} jobs after later jobs from the same partition, compared
-            with {slow[group].overtaken} for the consumer group. If only records with the same key
-            must stay in order, a `Service` with `order="key"` lets other keys overtake a slow job
-            within a consumer group.
+            partition or several handlers per worker. The drawback is that order is lost. In the
+            queue, {slow[queue].overtaken} jobs were overtaken by later jobs from the same
+            partition, compared with {slow[group].overtaken} in the consumer group. If only records
+            with the same key must stay in order, a `Service` with `order="key"` lets other keys
+            overtake a slow job within a consumer group.
 
             If all jobs take the same time, either kind of group works well. With four workers, 99%
             of the jobs wait at most {even[small_group].p99_ms} ms in the consumer group and
@@ -179,33 +180,36 @@ def explain(waits: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Extra workers do not help a consumer group (delayed jobs, ratio of 12 to 4 "
-                "workers)",
+                "Having more workers than partitions does not help a consumer group. The ratio of "
+                "delayed jobs with 12 workers to delayed jobs with 4 workers was {}",
                 ratio(slow[group].late, slow[small_group].late),
                 at_least=0.9,
             ),
             Claim(
-                "With 12 workers, slow jobs delay few others in a queue (ratio to the group)",
+                "In a queue with 12 workers, slow jobs delay few other jobs. The ratio of delayed "
+                "jobs in the queue to delayed jobs in the consumer group was {}",
                 ratio(slow[queue].late, slow[group].late),
                 at_most=0.1,
             ),
             Claim(
-                "With one worker per partition, a queue is no better (ratio to the group)",
+                "With one worker per partition, a queue is no better than a consumer group. The "
+                "ratio of delayed jobs in the queue to delayed jobs in the consumer group was {}",
                 ratio(slow[small_queue].late, slow[small_group].late),
                 at_least=0.8,
             ),
             Claim(
-                "Failing jobs delay few others in a queue (ratio to the group)",
+                "In a queue, failing jobs delay few other jobs. The ratio of delayed jobs in the "
+                "queue to delayed jobs in the consumer group was {}",
                 ratio(failing[queue].late, failing[group].late),
                 at_most=0.1,
             ),
             Claim(
-                "A consumer group preserves order (jobs finished out of order)",
+                "A consumer group preserves order. It finished {} jobs out of order",
                 slow[group].overtaken,
                 at_most=0,
             ),
             Claim(
-                "A queue does not preserve order (jobs finished out of order)",
+                "A queue does not preserve order. It finished {} jobs out of order",
                 slow[queue].overtaken,
                 at_least=1,
             ),

@@ -91,24 +91,24 @@ def explain(troubles: Table) -> Answer:
 
     return Answer(
         summary="""Static members can restart without a rebalance, and a long session timeout
-            tolerates pauses. Cooperative rebalancing and KIP-848 make the remaining rebalances
-            cheap.""",
-        finding=f"""A rolling restart moves {restart["eager"].moved} partitions in an eager group,
-            {restart[usual].moved} in a cooperative group, and {restart[static].moved} with static
-            members. One slow member blocks a whole eager group: processing stops for
-            {slow["eager"].idle_s} s, summed over all partitions. That sum is {slow[usual].idle_s} s
-            in a cooperative group and {slow["KIP-848"].idle_s} s with KIP-848. A member that pauses
-            repeatedly causes {flapping[short].moved} partition moves with a session timeout of 10
-            s, and {flapping[usual].moved} with 45 s.""",
+            lets a member pause without causing a rebalance. Cooperative rebalancing and KIP-848
+            make the remaining rebalances cheap.""",
+        finding=f"""A rolling restart moves {restart["eager"].moved} partitions in a group that uses
+            eager rebalancing, {restart[usual].moved} in a group that uses cooperative rebalancing,
+            and {restart[static].moved} with static members. One slow member blocks a whole eager
+            group: processing stops for {slow["eager"].idle_s} s, summed over all partitions. That
+            sum is {slow[usual].idle_s} s in a cooperative group and {slow["KIP-848"].idle_s} s with
+            KIP-848. A member that pauses repeatedly causes {flapping[short].moved} partition moves
+            with a session timeout of 10 s, and {flapping[usual].moved} with 45 s.""",
         advice=f"""Use KIP-848 or cooperative-sticky. Set `group.instance.id` (KIP-345) if moving a
             partition means rebuilding state. Keep the session timeout above your longest restart or
             pause.
 
-            Avoiding a rebalance always means waiting for the absent member. Even with static
-            members, the rolling restart leaves partitions without a consumer for
-            {restart[static].idle_s} s in total. After a real crash, that total is
-            {crash[usual].idle_s} s with the long session timeout and {crash[short].idle_s} s with
-            the short timeout.""",
+            When a group avoids a rebalance, an absent member's partitions are not consumed until
+            that member returns or its session times out. Even with static members, the rolling
+            restart leaves partitions without a consumer for {restart[static].idle_s} s in total.
+            After a real crash, that total is {crash[usual].idle_s} s with a session timeout of 45 s
+            and {crash[short].idle_s} s with a timeout of 10 s.""",
         charts=[
             chart("rolling restart", "moved"),
             chart("slow member", "idle_s"),
@@ -117,27 +117,33 @@ def explain(troubles: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Static members restart without moving partitions (partitions moved)",
+                "Static members restart without moving partitions. The rolling restart moved {} "
+                "partitions",
                 restart[static].moved + restart["KIP-848, static"].moved,
                 at_most=0,
             ),
             Claim(
-                "A slow member pauses an eager group for longer than an incremental group (ratio)",
+                "A slow member pauses a group for longer with eager rebalancing than with "
+                "incremental rebalancing. Summed over all partitions, the pause was {} times as "
+                "long",
                 ratio(slow["eager"].idle_s, max(slow[usual].idle_s, slow["KIP-848"].idle_s)),
                 at_least=3,
             ),
             Claim(
-                "A session timeout of 45 s tolerates the pauses (partitions moved)",
+                "With a session timeout of 45 s, a member can pause for 15 s without losing its "
+                "partitions. The pauses caused {} partition moves",
                 flapping[usual].moved,
                 at_most=0,
             ),
             Claim(
-                "A session timeout of 10 s does not tolerate the pauses (partitions moved)",
+                "With a session timeout of 10 s, a member that pauses for 15 s loses its "
+                "partitions. The pauses caused {} partition moves",
                 flapping[short].moved,
                 at_least=1,
             ),
             Claim(
-                "A long session timeout prolongs the outage after a crash (ratio)",
+                "A long session timeout prolongs the outage after a crash. The outage was {} "
+                "times as long with a timeout of 45 s as with 10 s",
                 ratio(crash[usual].idle_s, crash[short].idle_s),
                 at_least=2,
             ),
@@ -149,8 +155,8 @@ EXPERIMENT: Final = Experiment(
     name="rebalances",
     question="How do I avoid rebalances?",
     expectation="""Static membership should help with restarts, and incremental protocols should
-        help with slow members. A longer session timeout should cause fewer false alarms but detect
-        crashes later.""",
+        help with slow members. A longer session timeout should cause fewer unnecessary rebalances,
+        but should delay the detection of crashes.""",
     measurements=(troubles,),
     explain=explain,
     quick_s=8,

@@ -122,22 +122,23 @@ def explain(classic: Table, modern: Table) -> Answer:
         summary="""The classic protocol lets applications use their own assignment strategy without
             a broker upgrade. The drawback is that every rebalance must wait for the whole group.
             KIP-848 removes that wait by computing the assignment on the broker.""",
-        finding=f"""In the classic protocol, the coordinator waits until all {len(joiners)} members
-            have joined. It sends their subscriptions to one member, the group leader, and forwards
-            that member's assignment as bytes that it does not need to understand. This rebalance
-            took {classic.largest("ms")} ms, most of it waiting for A's next heartbeat.
+        finding=f"""In the classic protocol, the coordinator waits until every member has joined
+            ({len(joiners)} members in this run). It sends their subscriptions to one member, the
+            group leader, and forwards that member's assignment as bytes that it does not need to
+            understand. This rebalance took {classic.largest("ms")} ms, most of it waiting for
+            member A's next heartbeat.
 
-            With KIP-848, the coordinator computes the assignment. It tells A which partitions to
-            keep, waits for A's confirmation, and only then assigns the other partitions to B. This
-            rebalance took {modern.largest("ms")} ms, again mostly waiting for heartbeats, but A
-            never gave up the partitions that it kept.""",
-        advice="""Opaque assignments let consumers, Kafka Connect and Kafka Streams share one
-            protocol. However, a coordinator that cannot read the assignment does not know which
-            members a change affects, so all members must rejoin. Every client library must also
-            implement the assignors itself. KIP-848 gives up that flexibility in exchange for
-            simpler clients and incremental changes. Members select one of the broker's assignors
-            with `group.remote.assignor`. Stay with the classic protocol if you need a client-side
-            assignor.""",
+            With KIP-848, the coordinator computes the assignment. It tells member A which
+            partitions to keep, waits for A's confirmation, and only then assigns the other
+            partitions to member B. This rebalance took {modern.largest("ms")} ms, again mostly
+            waiting for heartbeats, but A could consume its remaining partitions throughout.""",
+        advice="""Because the coordinator does not interpret assignments, consumers, Kafka Connect
+            and Kafka Streams can all use the classic protocol. However, a coordinator that cannot
+            read the assignment does not know which members a change affects, so all members must
+            rejoin. Every client library must also implement the assignors itself. KIP-848 gives up
+            client-side assignors in exchange for simpler clients and incremental changes. Members
+            select one of the broker's assignors with `group.remote.assignor`. Stay with the classic
+            protocol if you need a client-side assignor.""",
         charts=[
             SequenceDiagram("Classic protocol: a member computes the assignment", classic),
             SequenceDiagram("KIP-848: the coordinator computes the assignment", modern),
@@ -146,9 +147,12 @@ def explain(classic: Table, modern: Table) -> Answer:
             Claim(
                 "In the classic protocol, exactly one member sends the assignment", len(plans) == 1
             ),
-            Claim("In the classic protocol, every member must rejoin", len(joiners) == 2),
             Claim(
-                "With KIP-848, B receives partitions only after A has released them",
+                "In the classic protocol, every member must rejoin the group during a rebalance",
+                len(joiners) == 2,
+            ),
+            Claim(
+                "With KIP-848, member B receives partitions only after member A has given them up",
                 list(dict.fromkeys(steps))[:3] == handover,
             ),
         ],

@@ -27,7 +27,7 @@ _CUT_OFF: Final = "cut off"
 
 @measurement(Environment.ANY_CLUSTER, {**_SETTINGS, **THROUGHPUT, **LATENCY}, noisy=True)
 async def speed(options: Options) -> AsyncIterator[Row]:
-    """A producer writes to one partition with three replicas, or fewer on a smaller cluster.
+    """A producer writes to one partition with three replicas (fewer if the cluster is smaller).
 
     Throughput is measured with 1 KiB records, until consumers can read the last record. Latency is
     measured with one record at a time. With acks=0, the latency ends when the record is written to
@@ -55,10 +55,10 @@ async def speed(options: Options) -> AsyncIterator[Row]:
 def loss(options: Options) -> Iterator[Row]:
     """Three producers each write 100 records a second while the leader is killed.
 
-    The leader is not restarted, and the log is read afterwards. The followers are either in sync
-    over links with a latency of 50 ms, or cut off from the leader for the last 4 s before the kill.
-    `replica.lag.time.max.ms` is 1,000. Unclean leader election is enabled, because the partition
-    could otherwise stay offline.
+    The leader is not restarted, and the log is read afterwards. In one case, the followers are in
+    sync over links with a latency of 50 ms. In the other case, they are cut off from the leader for
+    the last 4 s before the kill. `replica.lag.time.max.ms` is 1,000. Unclean leader election is
+    enabled, because the partition could otherwise stay offline.
     """
     for followers, min_isr in product((_IN_SYNC, _CUT_OFF), (1, 2)):
         settings = {"replica.lag.time.max.ms": "1000"}
@@ -103,9 +103,9 @@ def explain(speed: Table, loss: Table) -> Answer:
     alone, guarded = (loss.row(_CUT_OFF, "all", min_isr).lost for min_isr in (1, 2))
     unguarded = loss.row(_CUT_OFF, "1", 2).lost
     return Answer(
-        summary="""Only `acks=all` together with `min.insync.replicas=2` guarantees that no
-            acknowledged record is lost when the leader fails. The cost is one round trip to the
-            followers.""",
+        summary="""Only `acks=all` together with a `min.insync.replicas` of at least 2 guarantees
+            that no acknowledged record is lost when the leader fails. The cost is one round trip to
+            the followers.""",
         finding=f"""With healthy followers, killing the leader loses {lost["0"]} records with
             acks=0, {lost["1"]} with acks=1, and {lost["all"]} with acks=all. However, "all" means
             all in-sync replicas, which can be the leader alone. When the followers are cut off from
@@ -120,8 +120,8 @@ def explain(speed: Table, loss: Table) -> Answer:
         advice="""Use acks=all, three replicas and `min.insync.replicas=2` for any data that you
             cannot send again. `min.insync.replicas` is not a quorum size. The leader always waits
             for every in-sync replica, and the setting only makes it reject writes when too few
-            replicas are in sync. Weaker acks do not deliver records to consumers any sooner,
-            because consumers see only replicated records.""",
+            replicas are in sync. Using acks=0 or acks=1 does not deliver records to consumers any
+            sooner, because consumers see only replicated records.""",
         charts=[
             Bars(
                 "Records lost when the leader is killed while its followers are cut off",
@@ -141,22 +141,26 @@ def explain(speed: Table, loss: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "acks=all with a minimum ISR of 2 loses no records (records lost)",
+                "With acks=all and a minimum ISR of 2, no acknowledged records are lost. This run "
+                "lost {} records",
                 lost["all"] + guarded,
                 at_most=0,
             ),
             Claim(
-                "acks=all with a minimum ISR of 1 can lose records (records lost)",
+                "With acks=all and a minimum ISR of 1, acknowledged records can be lost. This run "
+                "lost {} records",
                 alone,
                 at_least=1,
             ),
             Claim(
-                "acks=0 and acks=1 lose records (fewest records lost)",
+                "With acks=0 or acks=1, records can be lost even if the minimum ISR is 2. The "
+                "smallest loss was {} records",
                 min(lost["0"], lost["1"], unguarded),
                 at_least=1,
             ),
             Claim(
-                "acks=all has a higher latency than acks=1 (ratio)",
+                "Writes take longer with acks=all than with acks=1. The median latency was {} "
+                "times as high",
                 ratio(acks_all.p50_ms, one.p50_ms),
                 at_least=1.1,
             ),

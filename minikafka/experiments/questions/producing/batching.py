@@ -33,7 +33,7 @@ _HUGE_BATCH: Final = 1_000_000
     },
 )
 async def sensors(options: Options) -> AsyncIterator[Row]:
-    """A producer writes 10,000 sensor readings of 20 bytes a second to one partition.
+    """Every second, a producer writes 10,000 sensor readings of 20 bytes each to one partition.
 
     The application passes readings to the producer about once per millisecond. Latency is the time
     from `send` to the acknowledgement.
@@ -78,8 +78,8 @@ def explain(sensors: Table, bulk: Table) -> Answer:
     faster = ratio(small_s - large_s, small_s - min(large_s, huge_s))
     return Answer(
         summary="""Small records benefit from a `linger.ms` of up to 5–20 ms. Waiting 100 ms adds
-            latency and saves little more. Bulk writes benefit from a larger `batch.size`, and 256
-            KiB gives most of that benefit.""",
+            latency and saves few additional requests. Bulk writes benefit from a larger
+            `batch.size`, and 256 KiB gives most of that benefit.""",
         finding=f"""A stream of small sensor readings causes {none.requests_s} requests a second
             with `linger.ms=0`, {five.requests_s} with 5 ms, and {twenty.requests_s} with 20 ms.
             With 100 ms and a batch size of 1,000,000 bytes, it causes {extreme.requests_s} requests
@@ -89,8 +89,8 @@ def explain(sensors: Table, bulk: Table) -> Answer:
 
             Bulk writes of 10 KiB records reach {small.mb_s} MB/s with 16 KiB batches, which hold
             only one record each. They reach {large.mb_s} MB/s with 256 KiB batches and {huge.mb_s}
-            MB/s with 1,000,000 bytes. With that largest size and `linger.ms=100`, they reach
-            {lingering.mb_s} MB/s.""",
+            MB/s with batches of 1,000,000 bytes. With that largest size and `linger.ms=100`, they
+            reach {lingering.mb_s} MB/s.""",
         advice="""The producer sends a batch when it is full or when `linger.ms` has passed, so only
             one of the two settings matters at a time. Multiply the bytes per second of one
             partition by the delay that you can accept. If the result is less than `batch.size`,
@@ -108,27 +108,32 @@ def explain(sensors: Table, bulk: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "A linger of 20 ms saves most of the requests that 100 ms saves (fraction)",
+                "A linger of 20 ms saves most of the requests that a linger of 100 ms saves. The "
+                "ratio of the two savings was {}",
                 saved,
                 at_least=0.8,
             ),
             Claim(
-                "A linger of 100 ms raises the median latency (ms)",
+                "A linger of 100 ms raises the median latency. The latency was {} ms higher than "
+                "with no linger",
                 extreme.p50_ms - none.p50_ms,
                 at_least=30,
             ),
             Claim(
-                "256 KiB batches are faster than 16 KiB batches (throughput ratio)",
+                "Bulk writes are faster with 256 KiB batches than with 16 KiB batches. The "
+                "throughput was {} times as high",
                 ratio(large.mb_s, small.mb_s),
                 at_least=1.3,
             ),
             Claim(
-                "256 KiB batches save most of the time that larger batches can save (fraction)",
+                "Raising the batch size from 16 KiB to 256 KiB saves most of the time that any "
+                "tested batch size saves. The ratio of the two savings was {}",
                 faster,
                 at_least=0.8,
             ),
             Claim(
-                "`linger.ms` has little effect on bulk writes (throughput ratio)",
+                "`linger.ms` has little effect on bulk writes. With a linger of 100 ms, the "
+                "throughput was {} times that with no linger",
                 ratio(lingering.mb_s, huge.mb_s),
                 0.6,
                 1.5,

@@ -88,14 +88,14 @@ def explain(codecs: Table) -> Answer:
             {zstd.broker_cpu} with zstd, but {late.broker_cpu} if it has to compress the batches
             itself.""",
         advice="""Use zstd if network bandwidth or disk space is scarce, and lz4 if the producer's
-            CPU is scarce. Leave the topic's `compression.type` set to `producer`. A batch is then
-            compressed once, and is stored, replicated and fetched unchanged. Compression raises
-            throughput only if the network or the disk is the bottleneck, which is rare on a single
-            machine.
+            CPU is scarce. Leave the topic's `compression.type` set to the value `producer`. A batch
+            is then compressed once, and is stored, replicated and fetched unchanged. Compression
+            raises throughput only if the network or the disk is the bottleneck, which is rare on a
+            single machine.
 
             minikafka validates each record of an uncompressed batch, but only the checksum and
-            header of a compressed batch. Apache Kafka validates the records of both, so expect a
-            higher broker CPU cost there.""",
+            header of a compressed batch. Apache Kafka validates the records of both, so expect
+            compressed batches to cost more broker CPU on Apache Kafka.""",
         charts=[
             Bars("Compression ratio by kind of data", at_producer, "data", "ratio", "codec"),
             Bars("Producer CPU for JSON", json, "codec", "client_cpu"),
@@ -103,23 +103,29 @@ def explain(codecs: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "zstd compresses JSON about as well as gzip (zstd's ratio / gzip's ratio)",
+                "zstd compresses JSON about as well as gzip. Its compression ratio was {} times "
+                "that of gzip",
                 ratio(zstd.ratio, gzip.ratio),
                 at_least=0.9,
             ),
             Claim(
-                "gzip uses more producer CPU than zstd (ratio)",
+                "gzip uses more producer CPU than zstd. It used {} times as much",
                 ratio(gzip.client_cpu, zstd.client_cpu),
                 at_least=1.2,
             ),
             Claim(
-                "lz4 uses less producer CPU than zstd (ratio)",
+                "lz4 uses less producer CPU than zstd. It used {} times as much",
                 ratio(lz4.client_cpu, zstd.client_cpu),
                 at_most=1,
             ),
-            Claim("Random bytes do not compress (best compression ratio)", noise, at_most=1.05),
             Claim(
-                "Compressing on the broker uses more broker CPU than on the producer (ratio)",
+                "Random bytes do not compress. The best compression ratio of any codec was {}",
+                noise,
+                at_most=1.05,
+            ),
+            Claim(
+                "The broker uses more CPU if it compresses the batches than if the producer does. "
+                "It used {} times as much",
                 ratio(late.broker_cpu, zstd.broker_cpu),
                 at_least=2,
             ),

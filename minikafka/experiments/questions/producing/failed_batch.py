@@ -20,8 +20,8 @@ _ERRORS: Final = {"retriable": "NOT_ENOUGH_REPLICAS", "final": "INVALID_RECORD"}
 def transcript(options: Options) -> Iterator[Row]:
     """A scripted idempotent producer sends batch A, and then batches B and C together.
 
-    B is larger than the topic allows. The producer finally resends C in a new epoch. The responses
-    come from a real broker.
+    B is larger than the topic allows. At the end, the producer resends C in a new epoch. The
+    responses come from a real broker.
     """
     yield from simulate(_send_batches)
 
@@ -89,15 +89,27 @@ def explain(transcript: Table, outcomes: Table) -> Answer:
             is not retriable, its sequence number will never be used. The producer then starts a new
             epoch and renumbers the remaining batches from zero (KIP-360), and the log is {gap}.""",
         advice="""Idempotence (KIP-98) guarantees order and prevents duplicates, but it does not
-            prevent gaps. By the time your code learns that B has failed, C may already be in the
-            log. If C depends on B, wait for B's acknowledgement before you send C, or send both in
-            one transaction.""",
+            prevent gaps. By the time your code learns that batch B has failed, the next batch, C,
+            may already be in the log. If C depends on B, wait for B's acknowledgement before you
+            send C, or send both in one transaction.""",
         charts=[SequenceDiagram("B fails permanently while C is in flight", transcript)],
         claims=[
-            Claim("The broker rejects the batch that follows a failed batch", bool(rejections)),
-            Claim("A retry with idempotence preserves the order", kept == "A B C D E"),
-            Claim("A retry without idempotence changes the order", swapped != "A B C D E"),
-            Claim("A non-retriable error leaves a gap in the log", gap == "A C D E"),
+            Claim(
+                "With idempotence, the broker rejects the batch that follows a failed batch",
+                bool(rejections),
+            ),
+            Claim(
+                "A retry with idempotence preserves the order of the batches", kept == "A B C D E"
+            ),
+            Claim(
+                "A retry without idempotence changes the order of the batches",
+                swapped != "A B C D E",
+            ),
+            Claim(
+                "After a non-retriable error, the log contains the later batches but not the "
+                "failed batch",
+                gap == "A C D E",
+            ),
         ],
     )
 
@@ -105,8 +117,8 @@ def explain(transcript: Table, outcomes: Table) -> Answer:
 EXPERIMENT: Final = Experiment(
     name="failed-batch",
     question="What happens to in-flight batches when an earlier batch fails?",
-    expectation="""The later batches have already been sent, so only the broker can stop them from
-        overtaking the failed batch.""",
+    expectation="""When a batch fails, the producer has already sent the later batches, so only the
+        broker can stop them from overtaking the failed batch.""",
     measurements=(transcript, outcomes),
     explain=explain,
     quick_s=1,

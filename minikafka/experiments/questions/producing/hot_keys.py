@@ -111,19 +111,19 @@ def explain(skew: Table, growth: Table) -> Answer:
             records.""",
         finding=f"""With equally frequent keys, the busiest of 48 partitions gets {even.skew} times
             the average load. With a Zipf distribution, it gets {hot.skew} times the average. That
-            is {hot.busiest}% of all records, compared with {skew.row("Zipf", 12).busiest}% for 12
-            partitions. Records without a key stay on one partition for one batch ({null.run}
-            records) and even out over time, with {null.skew} times the average load on the busiest
-            partition.
+            is {hot.busiest}% of all records, whereas the busiest of 12 partitions gets
+            {skew.row("Zipf", 12).busiest}%. Records without a key stay on one partition for one
+            batch ({null.run} records). Their load evens out over time, and the busiest partition
+            gets {null.skew} times the average.
 
             Growing the topic from 12 to 13 partitions moves {one_more.moved}% of the keys. Doubling
             the partition count moves {doubled.moved}%. After the doubling, a consumer with a
-            backlog reads the newer record before the older record for {doubled.swapped}% of all
-            keys.""",
-        advice="""The producer chooses the partition as murmur2(key) mod N, which balances keys but
-            not traffic. Choose the most specific key that still gives you the ordering you need,
-            such as an order id instead of a customer id. Alternatively, add a suffix to the few hot
-            keys and give up their ordering.
+            backlog reads a key's newer record before its older record. This happens for
+            {doubled.swapped}% of all keys.""",
+        advice="""The producer chooses the partition as murmur2(key) mod N, where N is the number of
+            partitions. This spreads the keys evenly, but not the traffic. Choose the most specific
+            key that still gives you the ordering you need, such as an order id instead of a
+            customer id. Alternatively, add a suffix to the few hot keys and give up their ordering.
 
             Existing records do not move when a topic grows. Create keyed topics with spare
             partitions, or stop the producers and let the consumers catch up before you add
@@ -134,23 +134,32 @@ def explain(skew: Table, growth: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "A hot key overloads one of 48 partitions (load / average load)",
+                "A hot key overloads one of 48 partitions. That partition received {} times the "
+                "average load",
                 hot.skew,
                 at_least=4,
             ),
             Claim(
-                "Uniform and null keys spread evenly (busiest load / average load)",
+                "Equally frequent keys and null keys spread the records evenly. The busiest "
+                "partition received {} times the average load",
                 max(even.skew, null.skew),
                 at_most=2.5,
             ),
             Claim(
-                "Records with null keys stay on one partition for a while (consecutive records)",
+                "Records with null keys stay on one partition for a while. On average, {} "
+                "consecutive records went to the same partition",
                 null.run,
                 at_least=10,
             ),
-            Claim("Adding one partition moves most keys (%)", one_more.moved, at_least=85),
             Claim(
-                "After a topic grows, some keys are read out of order (%)",
+                "Adding one partition moves most keys to another partition. In this run, {}% of "
+                "the keys moved",
+                one_more.moved,
+                at_least=85,
+            ),
+            Claim(
+                "After partitions are added, the records of some keys are read out of order. "
+                "Doubling the partition count affected {}% of the keys",
                 doubled.swapped,
                 at_least=1,
             ),

@@ -72,28 +72,46 @@ def explain(keys: Table) -> Answer:
             compaction. Without keys, the producer can choose partitions so that its batches fill
             up.""",
         finding=f"""With null keys, a batch holds {null.per_batch} records, and {null.used} of the
-            24 partitions are used. Unique keys scatter each burst over the partitions. A batch then
-            holds {unique.per_batch} records, and each record takes {unique.stored} bytes on disk
-            instead of {null.stored}. An empty key is not the same as a null key. It is hashed like
-            any other key, so all records go to {empty.used} partition. A compacted topic rejects
-            null keys.""",
-        advice="""Use a null key unless records must stay in order or replace each other. The
-            producer then sticks to one partition until it has filled a batch (KIP-480, KIP-794).
-            Watch out for serializers that turn a missing key into an empty string or into "null",
-            because they create a hot partition.""",
+            24 partitions are used. Unique keys scatter each burst of records over the partitions. A
+            batch then holds {unique.per_batch} records, and each record takes {unique.stored} bytes
+            on disk instead of {null.stored}. An empty key is not the same as a null key. It is
+            hashed like any other key, so all records go to {empty.used} partition. A compacted
+            topic rejects null keys.""",
+        advice="""Use a null key unless records must stay in order or replace each other. With null
+            keys, the producer sticks to one partition until it has filled a batch (KIP-480,
+            KIP-794). Watch out for serializers that turn a missing key into an empty string or into
+            "null", because they create a hot partition.""",
         charts=[
             Bars("Records per batch by kind of key", keys, "key", "per_batch"),
             Bars("Partitions used, out of 24", keys, "key", "used"),
         ],
         claims=[
             Claim(
-                "Null keys give larger batches than unique keys (ratio)",
+                "Null keys give larger batches than unique keys. The batches held {} times as "
+                "many records",
                 ratio(null.per_batch, unique.per_batch),
                 at_least=4,
             ),
-            Claim("Null keys spread over the partitions (partitions used)", null.used, at_least=12),
-            Claim("Empty keys all go to one partition (partitions used)", empty.used, 1, 1),
-            Claim("A compacted topic rejects a null key (rejections)", rejections, 1, 1),
+            Claim(
+                "Records with null keys spread over the partitions. The number of partitions used "
+                "was {}",
+                null.used,
+                at_least=12,
+            ),
+            Claim(
+                "Records with empty keys all go to one partition. The number of partitions used "
+                "was {}",
+                empty.used,
+                1,
+                1,
+            ),
+            Claim(
+                "A compacted topic rejects a record with a null key. The number of rejected "
+                "records was {}",
+                rejections,
+                1,
+                1,
+            ),
         ],
     )
 

@@ -34,8 +34,8 @@ async def retries(options: Options) -> AsyncIterator[Row]:
     """A producer writes numbered 1 KiB records to one partition in 16 KiB batches.
 
     The link has a round trip of 10 ms. Throughput is measured first, without errors. The broker
-    then rejects three requests with a retriable error, and drops the responses to three requests
-    that it has written.
+    then rejects three requests with a retriable error, and drops the responses to three other
+    requests after writing their records.
     """
     async with Cluster() as kafka:
         await kafka.aio.faults.slow(latency=0.005, peers="clients")
@@ -95,7 +95,8 @@ def explain(retries: Table) -> Answer:
     serial, unsafe, safe = retries.row(1, "off"), retries.row(5, "off"), retries.row(5, "on")
     return Answer(
         summary="""An idempotent producer preserves order and avoids duplicates at full speed.
-            `max.in.flight=1` also preserves order, but it is slow and still writes duplicates.""",
+            Allowing only one request in flight also preserves order, but it is slow and does not
+            prevent duplicates.""",
         finding=f"""With five requests in flight and no idempotence, the producer reaches
             {unsafe.mb_s} MB/s. Its retries leave {unsafe.swaps} records out of order and
             {unsafe.duplicates} duplicates. With one request in flight, it reaches {serial.mb_s}
@@ -103,10 +104,11 @@ def explain(retries: Table) -> Answer:
             five requests in flight and idempotence, it reaches {safe.mb_s} MB/s, with {safe.swaps}
             records out of order and {safe.duplicates} duplicates.""",
         advice="""Leave idempotence enabled and `max.in.flight.requests.per.connection` at 5. The
-            advice to set it to 1 predates sequence numbers (KIP-98). With sequence numbers, the
-            broker rejects a batch that arrives too early and recognizes a batch that arrives twice.
-            The guarantee covers one producer's retries to one partition. If your application sends
-            a record again, the broker treats it as a new record.""",
+            advice to allow only one request in flight predates sequence numbers (KIP-98). With
+            sequence numbers, the broker rejects a batch that arrives too early and recognizes a
+            batch that arrives twice. This guarantee covers only one producer's retries to one
+            partition. If your application sends a record again, the broker treats it as a new
+            record.""",
         charts=[
             Bars(
                 "Throughput with a round trip of 10 ms", retries, "in_flight", "mb_s", "idempotence"
@@ -120,35 +122,43 @@ def explain(retries: Table) -> Answer:
         ],
         claims=[
             Claim(
-                "Idempotence prevents reordering and duplicates (affected records)",
+                "Idempotence prevents reordering and duplicates. With idempotence, {} records "
+                "were reordered or duplicated",
                 safe.swaps + safe.duplicates,
                 at_most=0,
             ),
             Claim(
-                "Idempotence keeps the throughput (ratio to no idempotence)",
+                "Idempotence costs little or no throughput. The throughput was {} times that "
+                "without idempotence",
                 ratio(safe.mb_s, unsafe.mb_s),
                 at_least=0.8,
             ),
             Claim(
-                "Five requests in flight without idempotence reorder records (records)",
+                "With five requests in flight and no idempotence, retries reorder records. In "
+                "this run, {} records were out of order",
                 unsafe.swaps,
                 at_least=1,
             ),
             Claim(
-                "One request in flight does not reorder records (records)", serial.swaps, at_most=0
+                "With one request in flight, retries do not reorder records. In this run, {} "
+                "records were out of order",
+                serial.swaps,
+                at_most=0,
             ),
             Claim(
-                "One request in flight without idempotence writes duplicates (records)",
+                "With one request in flight and no idempotence, retries write duplicates. In this "
+                "run, {} records were duplicates",
                 serial.duplicates,
                 at_least=1,
             ),
             Claim(
-                "Five requests in flight are faster than one (throughput ratio)",
+                "A producer is faster with five requests in flight than with one. The throughput "
+                "was {} times as high",
                 ratio(safe.mb_s, serial.mb_s),
                 at_least=2,
             ),
             Claim(
-                "No combination of settings loses records (records)",
+                "None of the tested settings loses records. The largest loss was {} records",
                 retries.largest("missing"),
                 at_most=0,
             ),
@@ -160,8 +170,8 @@ EXPERIMENT: Final = Experiment(
     name="ordering",
     question="Does preserving order reduce throughput?",
     expectation="""With one request in flight, the producer should send one batch per round trip.
-        With five, a retried batch should land behind later batches unless the broker checks
-        sequence numbers.""",
+        With five requests in flight, a retried batch should be written after later batches unless
+        the broker checks sequence numbers.""",
     measurements=(retries,),
     explain=explain,
     quick_s=6,
