@@ -75,7 +75,7 @@ def arguments() -> argparse.Namespace:
         action="append",
         metavar="PREFIX",
         help=f"run only the scenarios whose names start with PREFIX; '{everyday.GROUP}' selects "
-        f"the everyday loads, and '{everyday.TLS}' selects three of them with TLS",
+        f"the everyday loads, and '{everyday.TLS}' selects three of those loads with TLS",
     )
     parser.add_argument(
         "--warm-up",
@@ -85,12 +85,16 @@ def arguments() -> argparse.Namespace:
         help="multiply the time limit for Apache Kafka's warm-up by FACTOR",
     )
     parser.add_argument(
-        "--subject", choices=software, default="minikafka", help="the broker to measure"
+        "--subject",
+        choices=software,
+        default="minikafka",
+        help="the Kafka implementation to measure",
     )
     parser.add_argument(
         "--reference",
         choices=[*software, "none"],
-        help="the broker to compare with (default: kafka, which is skipped if Java 17 or later is "
+        help="the Kafka implementation to compare with (default: kafka, which is skipped if Java "
+        "17 or later is "
         "missing or Kafka cannot be downloaded)",
     )
     parser.add_argument("--directory", type=Path, help=DIRECTORY_HELP)
@@ -114,10 +118,11 @@ def arguments() -> argparse.Namespace:
 def contestants(
     subject: str, reference: str | None, baseline: Path | None = None
 ) -> dict[str, Software]:
-    """Return the subject, the reference and the baseline, keyed by their names in the report.
+    """Return the Kafka implementations to compare, keyed by their names in the report.
 
-    The default reference is Apache Kafka, or none if a baseline is given. Comparing Apache Kafka
-    with itself shows the measurement noise.
+    `subject` is the implementation to measure, `reference` is the implementation to compare it
+    with, and `baseline` is another checkout of minikafka. The default reference is Apache Kafka, or
+    none if a baseline is given. Comparing Apache Kafka with itself shows the measurement noise.
     """
     if baseline is not None and not (baseline / "minikafka").is_dir():
         sys.exit(f"--baseline {baseline} is not a checkout of minikafka")
