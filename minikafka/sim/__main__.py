@@ -40,7 +40,11 @@ _FAULTS = {TRANSACTIONS: transactions.FAULTS, QUEUES: queues.FAULTS, DISKS: lost
 
 
 def main() -> int:
-    """Run the requested seeds. Return 1 if a seed fails or a required branch is not reached."""
+    """Run the seeds that the command line selects, and return the exit status.
+
+    The status is 1 if a seed fails. With `--all-branches`, it is also 1 if one of the situations
+    that the workload must reach never occurred.
+    """
     options = _options()
     handler = logging.StreamHandler()
     handler.setLevel(options.log_level)

@@ -14,8 +14,9 @@ from minikafka.sim.inode import PAGE, DirectoryNode, FileNode, Loss
 from minikafka.sim.names import Names, os_error
 
 CrashTiming = Literal["before", "within", "after"]
-"""When a crash happens relative to a disk operation. A crash within an append writes part of the
-data.
+"""The moment of a crash: before, during or after a disk operation.
+
+If the crash happens during an append, only part of the data is written.
 """
 
 _READS: Final = frozenset(("open", "pread", "scan"))
@@ -24,10 +25,11 @@ _DEFAULT_WALL_MS: Final = 1_700_000_000_000
 
 
 class Fault:
-    """An error injected into disk operations.
+    """An error that is injected into disk operations.
 
-    The first `after` matching operations succeed. Then `times` operations fail, or all of them if
-    `times` is None.
+    The attribute `after` is the number of matching operations that succeed before the error starts.
+    The attribute `times` is the number of operations that then fail. If `times` is None, all later
+    matching operations fail.
     """
 
     __slots__ = ("after", "error", "operation", "path", "times")
@@ -93,15 +95,17 @@ class SimDevice:
     # -- durability and crashes -------------------------------------------------------------------
 
     def surely(self, path: str) -> bytes | None:
-        """Return the file content that would survive any power loss, or None if the file
-        might not.
+        """Return the part of a file's content that would survive any power loss.
+
+        Return None if a power loss could remove the file itself.
         """
         node = self.names.surely(path)
         return node.surely() if isinstance(node, FileNode) else None
 
     def surely_size(self, path: str) -> int:
-        """Return how many bytes of a file would survive any power loss, or 0 if the file
-        might not.
+        """Return how many bytes of a file would survive any power loss.
+
+        Return 0 if a power loss could remove the file itself.
         """
         node = self.names.surely(path)
         return node.surely_size() if isinstance(node, FileNode) else 0
@@ -156,9 +160,10 @@ class SimDevice:
     ) -> None:
         """Make `operation` fail on paths that begin with `path`.
 
-        The first `after` calls succeed. The next `times` calls fail, or all calls until `heal` if
-        `times` is None. The operations are open, create, append, pread, truncate, fsync, fsync_dir,
-        mkdir, rmdir, rename, unlink, and scan (which covers stat and listdir).
+        `after` is the number of calls that succeed before the failures start, and `times` is the
+        number of calls that then fail. If `times` is None, calls fail until `heal` is called. The
+        operations are open, create, append, pread, truncate, fsync, fsync_dir, mkdir, rmdir,
+        rename, unlink, and scan (which covers stat and listdir).
         """
         self.faults.append(Fault(operation, path, error, after, times))
 
@@ -178,7 +183,11 @@ class SimDevice:
             raise ProcessGone("a process that has crashed tried to use the disk")
 
     def begin(self, generation: int, operation: str, path: str) -> None:
-        """Start an operation, and raise if the process is dead or a crash or an error is due."""
+        """Start a disk operation.
+
+        Raises `ProcessGone` if the calling process is dead or is scheduled to crash now, and
+        `OSError` if an injected error applies to the operation.
+        """
         self.require_alive(generation)
         if operation not in _READS:
             self.operations += 1
@@ -190,7 +199,9 @@ class SimDevice:
                 raise os_error(fault.error, path)
 
     def end(self) -> None:
-        """Finish a modifying operation, and crash if a crash is scheduled after it."""
+        """Finish an operation that modifies the disk. If a crash is scheduled to follow this
+        operation, crash now.
+        """
         if self._crash_point is not None:
             self._crash_if("after")
 
@@ -242,8 +253,12 @@ class SimDevice:
 
 
 def _no_time(seconds: float) -> None:
-    """Do nothing, because disk operations take no time outside a simulated loop."""
+    """Do nothing. This is the default `stall` callback, because disk operations take no time
+    outside a simulated event loop.
+    """
 
 
 def _no_note(*event: object) -> None:
-    """Do nothing, because there is no trace outside a simulated loop."""
+    """Do nothing. This is the default `note` callback, because no trace is recorded outside a
+    simulated event loop.
+    """

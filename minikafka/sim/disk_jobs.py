@@ -11,8 +11,9 @@ from minikafka.sim.inode import DirectoryNode, FileNode
 
 
 class DiskJobs:
-    """The multi-step operations of one mount. Each yields the duration of its next step in
-    seconds.
+    """The disk operations of one mount that consist of several steps.
+
+    Each operation is a generator that yields the duration of its next step in seconds.
     """
 
     __slots__ = ("_disk", "_generation", "_mount")
@@ -38,7 +39,10 @@ class DiskJobs:
             yield from self.flush_names(posixpath.dirname(path), self._disk.names.changes)
 
     def flush_names(self, path: str, before: int) -> Iterator[float]:
-        """Make a directory's changes durable, up to but excluding change number `before`."""
+        """Make the changes to a directory's entries durable.
+
+        Changes are numbered in order, and only those with a number below `before` become durable.
+        """
         directory = self._disk.names.directory(path)
         yield self._disk.flush_latency()
         self._disk.begin(self._generation, "fsync_dir", path)

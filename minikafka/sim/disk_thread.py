@@ -14,7 +14,8 @@ from minikafka.sim.errors import ProcessGone
 class Job:
     """The steps of a disk job, and the future that completes after the last step.
 
-    Synchronous disk calls must wait for an `exclusive` job that has already started.
+    If a job is marked `exclusive` and has already started, synchronous disk calls must wait until
+    it has finished.
     """
 
     __slots__ = ("ended", "exclusive", "future", "started", "steps")
@@ -59,7 +60,9 @@ class DiskThread:
         await job.future
 
     def run_now(self, steps: Iterator[float], stall: Callable[[float], None]) -> None:
-        """Run `steps` synchronously, after finishing an exclusive job that is in progress."""
+        """Run the job `steps` synchronously. If a job that is marked `exclusive` is in progress,
+        finish that job first.
+        """
         self.finish_exclusive(stall)
         for seconds in steps:
             stall(seconds)
@@ -70,13 +73,15 @@ class DiskThread:
             stall(self._step() or 0.0)
 
     def finish_exclusive(self, stall: Callable[[float], None]) -> None:
-        """Finish the current job synchronously if it is exclusive and has started."""
+        """Finish the current job synchronously if it has already started and is marked `exclusive`,
+        which means that synchronous disk calls must wait for it.
+        """
         job = self._jobs[0] if self._jobs else None
         while job is not None and job.exclusive and job.started and not job.ended:
             stall(self._step() or 0.0)
 
     def _run_next_step(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Run one step of the first job, and schedule the next step."""
+        """Run one step of the oldest queued job, and schedule the next step."""
         self._timer = None
         if not self._jobs:
             return  # A synchronous call has already finished the job.

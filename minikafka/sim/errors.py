@@ -18,7 +18,9 @@ class VirtualTimeout(SimulationError):
 
 
 class StopSimulation(SimulationError):
-    """Stops a run at the first violated guarantee when the caller needs no further violations."""
+    """Raised to stop a simulation run at the first violated guarantee, if the caller has asked for
+    that with `until_violated`.
+    """
 
 
 class ProcessGone(BaseException):

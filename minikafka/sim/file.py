@@ -11,7 +11,11 @@ from minikafka.sim.inode import FileNode, Flush
 
 
 class SimFile:
-    """The simulated implementation of `DataFile`, including its support for pinned regions."""
+    """The simulated implementation of `DataFile`.
+
+    Like a real file, it supports pinned regions, which are byte ranges that stay readable after the
+    file is closed.
+    """
 
     __slots__ = (
         "_cuts",
@@ -104,7 +108,10 @@ class SimFile:
             self.unpin()
 
     def region(self, position: int, size: int) -> FileRegion:
-        """Pin `size` bytes starting at `position`, and return them as a region."""
+        """Return a region that refers to `size` bytes starting at `position`.
+
+        The region pins the file, so the bytes stay readable even if the file is closed.
+        """
         self._alive()
         self._pins += 1
         return FileRegion(self, position, size, len(self._cuts))
@@ -114,18 +121,22 @@ class SimFile:
         return None
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether no byte below `end` has been truncated since `mark` was taken."""
+        """Return whether the bytes below position `end` have escaped all recent truncations.
+
+        `mark` is the number of truncations that the file had at an earlier moment. Only the
+        truncations since that moment are considered.
+        """
         return all(cut >= end for cut in self._cuts[mark:])
 
     def unpin(self) -> None:
-        """Release one pin."""
+        """Release one of the pins with which regions keep this file readable."""
         assert self._pins > 0, "unpin() was called on a file that is not pinned"
         self._pins -= 1
         if self._pins == 0:
             self._cuts.clear()
 
     def close(self) -> None:
-        """Close the file. Pinned regions stay readable."""
+        """Close the file. Regions that still pin the file stay readable."""
         self._ended = True
 
     def _alive(self) -> None:
@@ -156,7 +167,10 @@ class SimLock:
 def fsync_steps(
     disk: SimDevice, generation: int, path: str, node: FileNode, flush: Flush
 ) -> Iterator[float]:
-    """Yield the steps of an fsync. If the fsync fails, its pages never become durable."""
+    """Perform an fsync as a disk job, yielding the duration of each step.
+
+    If the fsync fails, the pages that it should have written never become durable.
+    """
     yield disk.flush_latency()
     try:
         disk.begin(generation, "fsync", path)

@@ -13,11 +13,13 @@ from minikafka.protocol.types import Buffer
 PAGE: Final = 4096
 SECTOR: Final = 512
 _TORN_SHARE: Final = 0.3
-"""The probability that a page which does not survive a power loss completely survives in part."""
+"""The probability that an unflushed page is torn (partly written) instead of lost, given that the
+page does not survive a power loss intact.
+"""
 
 Loss = Literal["lose", "keep", "mixed"]
-"""The effect of a power loss on unsynced writes: all are lost, all are kept, or chance decides for
-each.
+"""The effect of a power loss on writes that were not flushed. Either all of them are lost, or all
+are kept, or each write is kept or lost at random.
 """
 
 
@@ -79,7 +81,7 @@ class FileNode:
         return flush
 
     def finish_flush(self, flush: Flush) -> None:
-        """Complete an fsync by copying its pages to the durable image."""
+        """Complete an fsync by copying the pages that it covers to the file's durable content."""
         self.flushes.remove(flush)
         durable = self.durable
         del durable[flush.low :]
@@ -89,7 +91,9 @@ class FileNode:
             durable.extend(bytes(flush.size - len(durable)))
 
     def abandon_flush(self, flush: Flush) -> None:
-        """Fail an fsync. Its pages count as clean although they are not on disk."""
+        """Handle a failed fsync. The pages that it covers are marked as clean although they are not
+        on disk.
+        """
         self.flushes.remove(flush)
         self.low = min(self.low, flush.low)
 
@@ -102,7 +106,9 @@ class FileNode:
         return min(len(self.durable), self._lowest())
 
     def end_flushes(self) -> None:
-        """Cancel the running fsyncs of a dead process, which makes their pages dirty again."""
+        """Cancel the fsyncs that a dead process had started, and mark their pages as dirty
+        again.
+        """
         self.low = self._lowest()
         for flush in self.flushes:
             self.dirty.update(flush.pages)
@@ -135,7 +141,7 @@ class FileNode:
         self.low = len(result)
 
     def flip(self, position: int, mask: int) -> None:
-        """Flip bits of one byte in both the visible and the durable image."""
+        """Flip bits of one byte, both in the page cache and in the file's durable content."""
         for image in (self.data, self.durable):
             if position < len(image):
                 image[position] ^= mask

@@ -56,7 +56,7 @@ class SimTask(asyncio.Task[Any]):
 
 
 class SimLoop(Scheduler, asyncio.AbstractEventLoop):
-    """The event loop of one scenario. Create it with `simulation`.
+    """The simulated event loop of one scenario. Use the context manager `simulation` to create it.
 
     `errors` collects the exceptions that no code has handled.
     """
@@ -100,7 +100,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
             sys.set_asyncgen_hooks(*hooks)
 
     def run_until_complete(self, future: Any) -> Any:
-        """Run a coroutine or future outside all machines, and return its result."""
+        """Run a coroutine or future that belongs to no simulated machine, and return its result."""
         if not asyncio.isfuture(future):
             future = self.outside.context.copy().run(self.create_task, future)
         future.add_done_callback(lambda _: self.stop())
@@ -181,7 +181,7 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     ) -> asyncio.Future[T]:
         """Run `func` after a random delay, and deliver its result after another delay.
 
-        The process may crash between the two moments.
+        The calling process may crash after `func` has run and before the result is delivered.
         """
         future: asyncio.Future[T] = self.create_future()
         process = self.current
@@ -248,8 +248,10 @@ class SimLoop(Scheduler, asyncio.AbstractEventLoop):
     # -- connections ------------------------------------------------------------------------------
 
     def end_connections(self, process: Process, *, reset: bool) -> None:
-        """Close the connections of a dead process. `reset` is False if its machine has lost
-        power.
+        """Close the connections of a dead process.
+
+        `reset` selects whether the peers receive a connection reset. It is False if the process's
+        machine has lost power.
         """
         self.network.forget(process, reset=reset)
 

@@ -1,7 +1,7 @@
 """One process's view of a simulated disk, which implements `runtime.disk.Disk` in memory.
 
-As with the real disk, awaited work runs on two (simulated) threads, one for flushes and one for
-removals. A crash can happen between the steps of that work.
+As with the real disk, the async methods run their work on two (simulated) threads, one for flushes
+and one for file removals. A crash can happen between the steps of that work.
 """
 
 import errno
@@ -156,7 +156,7 @@ class Mount:
         self._disk.end()
 
     def unlink(self, path: str) -> None:
-        """Remove a file. Its pinned regions stay readable."""
+        """Remove a file. Regions of the file that are still in use (pinned) stay readable."""
         self._begin("unlink", path)
         names = self._disk.names
         self._disk.used -= len(names.file(path).data)

@@ -1,8 +1,9 @@
 """The directory tree of a simulated disk, and the journal of directory changes that are not durable
 yet.
 
-`fsync_dir` makes the changes of one directory durable, in order. At a power loss, a prefix of each
-directory's changes survives. A rename is a single change, even between two directories.
+`fsync_dir` makes the changes of one directory durable, in order. At a power loss, each directory
+keeps its changes up to some point and loses the later ones. A rename is a single change, even
+between two directories.
 """
 
 import errno
@@ -106,11 +107,13 @@ class Names:
 
     @property
     def changes(self) -> int:
-        """The number of changes so far, which `sync` uses as a point in time."""
+        """The number of directory changes so far. A caller passes this number to `sync` to select
+        the changes that were made up to now.
+        """
         return self._changes
 
     def sync(self, directory: DirectoryNode, before: int) -> None:
-        """Make a directory's changes durable, up to but excluding change number `before`.
+        """Make the changes to a directory durable if their sequence number is below `before`.
 
         If a change also involves a second directory, the earlier changes of that directory become
         durable too.
@@ -126,8 +129,8 @@ class Names:
             _apply(self._journal.pop(change))
 
     def surely(self, path: str) -> Node | None:
-        """Return the node that `path` would name after any power loss, or None if that is
-        uncertain.
+        """Return the file or directory that would be at `path` after any power loss, or None if
+        that is uncertain.
         """
         unsure = {
             (edited.number, name) for edits in self._journal.values() for edited, name, _ in edits
@@ -140,7 +143,9 @@ class Names:
         return node
 
     def lose_power(self, loss: Loss, random: Callable[[], float]) -> None:
-        """Apply a power loss, which keeps a prefix of each directory's unsynced changes."""
+        """Apply a power loss. Each directory keeps its unflushed changes up to some point, and
+        loses the later ones.
+        """
         counts: dict[int, int] = {}
         for edits in self._journal.values():
             for number in {edited.number: None for edited, _, _ in edits}:
@@ -164,7 +169,9 @@ class Names:
                 node.names = dict(node.durable)
 
     def walk(self) -> list[Node]:
-        """Return every node that is visible now or could be visible after a power loss."""
+        """Return every file and directory that is visible now or could be visible after a power
+        loss.
+        """
         seen: dict[int, Node] = {}
         waiting: list[Node] = [self.root]
         for edits in self._journal.values():

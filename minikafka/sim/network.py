@@ -109,7 +109,7 @@ class Network:
             self.reset(source, target)
 
     def heal(self, source: str, target: str, *, both: bool = True) -> None:
-        """Undo one `cut` between the same two machines."""
+        """Undo one earlier call of `cut` for the link between two machines."""
         self._loop.note("heal", source, target, both)
         self.link(source, target).heal()
         if both:

@@ -103,8 +103,8 @@ class BrokerNode:
             self._stopping.set_result(None)
 
     def crash(self, power: bool) -> None:
-        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if it
-        is down.
+        """Kill the broker, or cut the machine's power if `power` is true. Do nothing if the broker
+        is not running.
         """
         if self.down.is_set():
             return

@@ -24,7 +24,9 @@ _WALL_START_NS: Final = 1_700_000_000 * 1_000_000_000
 
 
 class LoopServices(Protocol):
-    """The part of the simulated loop that machines, processes and connections use."""
+    """The interface of the simulated event loop that machines, processes and connections depend
+    on.
+    """
 
     now: float
     machines: "dict[str, Machine]"
@@ -42,7 +44,7 @@ class LoopServices(Protocol):
 
 
 class Connection(Protocol):
-    """The part of a transport that its process and the network use."""
+    """The interface of a simulated transport that the owning process and the network depend on."""
 
     peer_machine: str
 
@@ -121,7 +123,9 @@ class Process:
         self.loop.dequeue(self)
 
     def resume(self) -> None:
-        """Undo one call of `stop`, so that the process can run again once all are undone."""
+        """Undo one call of `stop`. The process runs again once every call of `stop` has been
+        undone.
+        """
         self.stops -= 1
         self.loop.enqueue(self)
 
@@ -172,7 +176,11 @@ class Machine:
         self.seeds = loop.stream(f"seeds {name}")
 
     def attach(self, disk: SimDisk) -> None:
-        """Attach a disk, whose blocking calls suspend the process and whose crashes kill it."""
+        """Attach a disk to this machine.
+
+        From then on, blocking disk calls suspend the machine's process, and a crash of the disk
+        kills that process.
+        """
         self.disk = disk
         disk.wall_ms = self.wall_ms
         disk.stall = self._stall

@@ -29,7 +29,8 @@ class ConnectionEnd(Protocol):
 class Receiver:
     """The kernel's receive buffer at one end of a connection.
 
-    `acknowledge` reports to the peer how many bytes the process has read.
+    The callback `acknowledge` reports to the sending end how many bytes the receiving process has
+    read.
     """
 
     acknowledge: Callable[[int], None]
@@ -47,7 +48,9 @@ class Receiver:
         self._read_posted = False
 
     def receive(self, item: Item) -> None:
-        """Add an item to the kernel's buffer, and schedule a read by the process."""
+        """Add incoming data, a reset or the end of the stream to the kernel's buffer, and schedule
+        a read by the process.
+        """
         self._inbox.append(item)
         self.read_soon()
 

@@ -19,10 +19,11 @@ from minikafka.sim.errors import Deadlock, Runaway, VirtualTimeout
 from minikafka.sim.process import PROCESS, Process, SimHandle
 
 Order = Literal["hosts", "shuffle"]
-"""The order of callbacks within a process.
+"""The order in which the callbacks of one process run.
 
-`hosts` is first in, first out. `shuffle` breaks that guarantee of asyncio, in order to find code
-that depends on the order more than it should.
+With "hosts", they run in the order in which they were scheduled, as asyncio guarantees. The value
+"shuffle" breaks that guarantee, in order to find code that depends on the order more than it
+should.
 """
 
 TICK_S: Final = 1e-5
@@ -68,15 +69,18 @@ class Scheduler:
     # -- the seed and the trace -------------------------------------------------------------------
 
     def stream(self, purpose: str) -> Random:
-        """Return a separate random generator for `purpose`, so that its draws affect nothing else.
+        """Return a separate random generator for `purpose`, so that using it does not change any
+        other random choice.
 
-        Only its `random()` and `getrandbits()` give the same results in every Python version.
+        Only the generator's methods `random()` and `getrandbits()` give the same results in every
+        Python version.
         """
         return Random(f"{self.seed}/{purpose}")
 
     def note(self, *event: object) -> None:
-        """Add an event to the digest and the trace. Two runs of one seed must note the same
-        events.
+        """Add an event to the run's checksum (`digest`) and to the trace.
+
+        Two runs of the same seed must add the same events.
         """
         text = repr(event)
         self.digest = zlib.crc32(_pack_time(self.now) + text.encode(), self.digest)

@@ -1,8 +1,9 @@
 """The writing half of a simulated connection.
 
-Written data waits in the process until the current callback has finished. As much as fits into the
-window then goes to the simulated kernel and crosses the link as one packet. Mutable buffers are
-checked for changes at that point, because real event loops also read them late.
+Written data waits in the process until the current callback has finished. Then as much data as the
+send window allows goes to the simulated kernel and crosses the link as one packet. At that point,
+the sender checks that no mutable buffer was modified after `write()`, because real event loops may
+also read a buffer after `write()` has returned.
 """
 
 import asyncio
@@ -87,7 +88,9 @@ class Sender:
         self.buffered_bytes = 0
 
     def acknowledged(self, size: int) -> None:
-        """Reopen the window by `size` bytes, which the peer has read."""
+        """Record that the peer has read `size` bytes, which allows that many more bytes to be
+        sent.
+        """
         self._flight_bytes -= size
         if self._out:
             self.flush_soon()

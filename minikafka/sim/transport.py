@@ -16,10 +16,11 @@ _REBOOT_S: Final = 30.0
 
 
 class SimTransport(asyncio.Transport):
-    """The asyncio transport of a simulated connection. `Network` creates it, and `begin` starts it.
+    """The asyncio transport of a simulated connection. `Network` creates the transport, and the
+    method `begin` starts it.
 
-    The transport is closing once its process knows that the connection is ending. It is lost once
-    `connection_lost` has been scheduled or the process is dead.
+    The transport counts as "closing" once its process knows that the connection is ending. It
+    counts as "lost" once `connection_lost` has been scheduled or the process is dead.
     """
 
     def __init__(
@@ -127,8 +128,8 @@ class SimTransport(asyncio.Transport):
     # -- the asyncio interface --------------------------------------------------------------------
 
     def abort(self) -> None:
-        """Close immediately. The peer sees either a reset or a normal close, as with real
-        kernels.
+        """Close the connection immediately. As with real kernels, the peer sees either a reset or a
+        normal close.
         """
         if not self._lost:
             self._sender.send_end(reset=self._random() < 0.5)

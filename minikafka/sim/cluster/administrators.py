@@ -98,7 +98,9 @@ class Administrator(Application):
         self._findings.reach("records deleted")
 
     async def _reassign(self, admin: Admin) -> None:
-        """Move a partition to other replicas, reorder its replicas, or cancel its reassignment."""
+        """Move a random partition to other replicas, reorder its replicas, or cancel its
+        reassignment.
+        """
         topic = self._any_topic()
         known = self._metadata.image.topics.get(topic.name)
         brokers = list(self._metadata.image.brokers)

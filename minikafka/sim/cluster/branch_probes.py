@@ -26,10 +26,10 @@ from minikafka_client.consumer.nearest import NearestReplicas
 
 
 class _Probe(NamedTuple):
-    """A rule that counts some calls of `method` as occurrences of `branch`.
+    """A rule that counts certain calls of `method` as occurrences of the situation named `branch`.
 
-    A call counts if `begins(object)` is true before the call and `ends(outcome)` is true
-    afterwards. The outcome is the return value or the raised `KafkaError`.
+    A call counts if `begins` returns true for the method's object before the call, and `ends`
+    returns true for the call's outcome. The outcome is the return value or the raised `KafkaError`.
     """
 
     branch: str
@@ -99,7 +99,11 @@ def loading_in_chunks(size_bytes: int) -> Iterator[None]:
 
 @contextmanager
 def count_branches(reach: Callable[[str], None]) -> Iterator[None]:
-    """Call `reach(branch)` whenever a probe detects its event inside the `with` block."""
+    """Install the probes for the duration of the `with` block.
+
+    Whenever a probe detects the situation that it watches for, `reach` is called with that
+    situation's name.
+    """
     with ExitStack() as stack:
         for probe in _PROBES:
             found = getattr(probe.owner, probe.method)

@@ -22,7 +22,9 @@ GROUPS: Final = "committed offsets are never lost"
 
 
 class Sent(NamedTuple):
-    """A record that a producer has sent. An `idempotent` producer also uses acks=all."""
+    """A record that a producer has sent. If `idempotent` is true, the producer also used
+    acks=all.
+    """
 
     producer: str
     topic: str
@@ -79,13 +81,17 @@ class ClientHistory:
         return (key, position.offset, value) in self._partition_checker.lost
 
     def may_be_gone(self, value: bytes, position: RecordPosition) -> bool:
-        """Return whether the record may have been lost legitimately or deleted by DeleteRecords."""
+        """Return whether a record may be missing, because Kafka was allowed to lose it or because
+        DeleteRecords may have deleted it.
+        """
         deleted = self._deleted.get((position.topic, position.partition), 0)
         return position.offset < deleted or self.may_be_lost(value, position)
 
     @property
     def all_may_be_gone(self) -> bool:
-        """Whether some records were acknowledged and all of them may have been lost or deleted."""
+        """Whether at least one record was acknowledged, and every acknowledged record may since
+        have been lost or deleted.
+        """
         acknowledged = self.acknowledged
         return bool(acknowledged) and all(
             self.may_be_gone(value, position) for value, position in acknowledged.items()
@@ -98,7 +104,10 @@ class ClientHistory:
         self.sent[value] = Sent(producer, *partition, idempotent, len(self.sent))
 
     def acknowledge(self, value: bytes, position: RecordPosition) -> None:
-        """Record an acknowledgement. With acks=all, require that the record is committed."""
+        """Note that the broker has acknowledged a produced record.
+
+        If the producer used acks=all, also check that the record is committed.
+        """
         self._note("acknowledged", name_of(value), *position)
         self.acknowledged[value] = position
         sent = self.sent[value]
@@ -149,7 +158,9 @@ class ClientHistory:
     # -- log end offsets --------------------------------------------------------------------------
 
     def ends(self, partition: TopicPartition) -> dict[int, int]:
-        """Return the largest high watermark that any node has had in each leader epoch."""
+        """Return, for each leader epoch of a partition, the largest high watermark that any node
+        has had.
+        """
         topic = self._image.topics.get(partition[0])
         if topic is None:
             return {}
@@ -161,7 +172,8 @@ class ClientHistory:
         """Check a log end offset that ListOffsets has returned.
 
         A leader must not return an offset below a high watermark of its own or an earlier leader
-        epoch. `before` is the result of `ends` from just before the request.
+        epoch. `before` holds the high watermarks that the method `ends` returned just before the
+        request was sent.
         """
         self._note("end", *partition, epoch, end)
         topic = self._image.topics.get(partition[0])
@@ -180,7 +192,9 @@ class ClientHistory:
         self._deleted[partition] = max(before, self._deleted.get(partition, 0))
 
     def require_deleted(self, partition: TopicPartition, before: int) -> None:
-        """Require that the acknowledged records below offset `before` are absent at the end."""
+        """Require that the acknowledged records below offset `before` are absent from the log at
+        the end of the run.
+        """
         self._note("deleted", *partition, before)
         for value, position in self.acknowledged.items():
             if (position.topic, position.partition) == partition and position.offset < before:
@@ -206,7 +220,9 @@ class ClientHistory:
             self._findings.require(found.get(partition, -1) >= offset, GROUPS, message)
 
     def _was_at_risk(self, name: str, index: int) -> bool:
-        """Return whether the partition may have lost records, which lets a group reset offsets."""
+        """Return whether the partition may have lost records. If so, a consumer group is allowed to
+        reset its offset in that partition.
+        """
         topic = self._image.topics.get(name)
         return (
             topic is not None and self._partition_checker.log((topic.topic_id, index)).was_at_risk

@@ -1,7 +1,8 @@
 """Simulated client applications that use the SDK and report their results to `ClientHistory`.
 
-Each application runs on a separate machine. It restarts after an error, and the outcome of the
-failed request stays unknown. After `stop`, it exits as soon as it has done a minimum of work.
+Each application runs on a separate machine. After an error, the application restarts without
+finding out whether the failed request took effect. After `stop` is called, the application exits as
+soon as it has done the minimum amount of work that its class requires.
 """
 
 import asyncio
@@ -48,7 +49,9 @@ class Application:
         self._stopped = False
 
     def stop(self) -> None:
-        """Make the application exit once it has done its minimum of work."""
+        """Ask the application to exit. It first completes any work that `has_more_to_do` still
+        requires.
+        """
         self._stopped = True
 
     @property
@@ -86,8 +89,10 @@ class Writer(Application):
 
     @property
     def has_more_to_do(self) -> bool:
-        """Whether the writer must send more records. After `stop`, its goal is
-        `parameters.records`.
+        """Whether the producer must send more records.
+
+        After `stop` is called, the producer continues until it has written `parameters.records`
+        records in total.
         """
         return self._written < (self._parameters.records if self._stopped else _RECORDS_MAX)
 
@@ -150,8 +155,9 @@ class AcksOneWriter(Writer):
 
 
 class Reader(Application):
-    """A consumer that repeatedly reads all topics from the beginning, in some seeds with
-    `client.rack`.
+    """A consumer that repeatedly reads all topics from the beginning.
+
+    In some seeds, the consumer sets `client.rack`, so that it may fetch from followers.
     """
 
     async def _run_once(self) -> None:

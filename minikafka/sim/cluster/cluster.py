@@ -33,8 +33,8 @@ The limit is shorter than the default timeouts of 30 s, so a needless wait for o
 fails the seed.
 """
 _SHUTDOWN_TIMEOUT_S: Final = 60.0
-"""The time limit for a graceful shutdown, which flushes hundreds of tiny segments at up to 50 ms
-each.
+"""The time limit for a broker's graceful shutdown. A shutdown may have to flush hundreds of tiny
+segments, and each flush can take up to 50 ms.
 """
 _POLL_INTERVAL_S: Final = 0.1
 NO_EXCEPTION: Final = "no unexpected exception is raised"
@@ -42,7 +42,11 @@ AVAILABLE: Final = "everything is available again after the faults"
 
 
 class ClusterOutcome(NamedTuple):
-    """The result of a seed. `digest` is the same in every run of the same code."""
+    """The result of running one seed.
+
+    `digest` is a checksum of all events. It is the same whenever the same seed runs on the same
+    code.
+    """
 
     seed: int
     parameters: ClusterParameters
@@ -62,8 +66,8 @@ class ClusterOutcome(NamedTuple):
 class SimCluster:
     """The nodes of one simulation run, with their checkers and the fault injector.
 
-    `branches` names the situations that `findings` may count. If `is_watched` is false, the
-    metadata and partition checkers receive no events.
+    `branches` lists the names of the situations (such as a log truncation) whose occurrences the
+    run may count. If `is_watched` is false, the metadata and partition checkers receive no events.
     """
 
     def __init__(
@@ -186,10 +190,11 @@ class SimCluster:
     # -- waiting ----------------------------------------------------------------------------------
 
     async def until(self, at_most_s: float, obstacle: Callable[[], str]) -> None:
-        """Wait until `obstacle` returns an empty string.
+        """Wait until the function `obstacle`, which describes what is not ready yet, returns an
+        empty string.
 
-        If that takes longer than `at_most_s`, report the returned text as an availability
-        violation.
+        If that takes longer than `at_most_s` seconds, report the function's last description as a
+        violation of the availability guarantee.
         """
         deadline = self.loop.time() + at_most_s
         while reason := obstacle():
@@ -201,8 +206,8 @@ class SimCluster:
     async def within(
         self, at_most_s: float, tasks: Sequence[asyncio.Task[None]], message: str
     ) -> None:
-        """Wait for `tasks`. Report the violation `message` if they take longer than
-        `at_most_s`.
+        """Wait for `tasks` to finish. If they take longer than `at_most_s` seconds, report a
+        violation with the text `message`.
         """
         done, late = await asyncio.wait(tasks, timeout=at_most_s)
         for task in done:
@@ -239,7 +244,9 @@ class SimCluster:
         return "; ".join(lacking[:3])
 
     def _describe_lagging(self) -> str:
-        """Describe up to three replicas whose log end or high watermark lags, or return ""."""
+        """Describe up to three replicas whose log end offset or high watermark is behind. Return an
+        empty string if no replica is behind.
+        """
         ends: dict[str, dict[int, tuple[int, int]]] = {}
         behind = []
         for node_id, node in self.nodes.items():

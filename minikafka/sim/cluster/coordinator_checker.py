@@ -12,7 +12,9 @@ from minikafka.sim.cluster.findings import Findings
 
 @contextmanager
 def watch_refused_writes(findings: Findings) -> Iterator[None]:
-    """Check every operation of every coordinator inside the `with` block."""
+    """While the `with` block runs, check that no coordinator drops unrelated requests when one of
+    its writes is rejected.
+    """
     apply = CoordinatorContext._apply
 
     @wraps(apply)

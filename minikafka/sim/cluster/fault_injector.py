@@ -35,8 +35,8 @@ class FaultInjector:
     cut. With `clients_are_peers`, the faults that normally affect links between nodes affect the
     links to these clients instead.
 
-    A workload can add kinds of faults to `workload_faults`, and can set `aim` to delay each fault
-    until a critical moment.
+    A workload can add its own kinds of faults to `workload_faults`. It can also set the hook `aim`,
+    which delays a fault until a moment that is critical for the workload.
     """
 
     def __init__(
@@ -251,8 +251,8 @@ class FaultInjector:
         node.disk.capacity = _MANY_BYTES
 
     async def _while_refusing(self, for_s: float) -> None:
-        """Make the internal topics reject every coordinator write as too large for `for_s`
-        seconds.
+        """For `for_s` seconds, make the internal topics reject every write by a coordinator as too
+        large.
         """
         rules = {
             id(partition.rules): partition.rules
@@ -270,7 +270,8 @@ class FaultInjector:
     async def _while_slow_disk(self, node: BrokerNode, for_s: float) -> None:
         """Slow down the node's fsync calls for `for_s` seconds.
 
-        Overlapping faults do not multiply, because one fsync could then outlast the scenario.
+        If several such faults overlap, their slowdown factors are not multiplied, because a single
+        fsync could then take longer than the whole scenario.
         """
         slow = self._slow_disks
         slow[node] += 1

@@ -14,9 +14,9 @@ _RETRY_DELAY_S: Final = 0.3
 
 
 async def read_all(bootstrap: str, topic: str) -> dict[RecordPosition, bytes]:
-    """Return the values of all records in a topic by position, retrying until the read succeeds.
+    """Read all records of a topic, and return a mapping from each record's position to its value.
 
-    Raises `SimulationError` if a batch is corrupt.
+    The read is retried until it succeeds. Raises `SimulationError` if a batch is corrupt.
     """
     while True:
         try:

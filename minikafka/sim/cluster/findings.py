@@ -56,7 +56,8 @@ _VIOLATIONS_MAX: Final = 200
 
 
 class Findings:
-    """The violations and branch counts of one seed.
+    """The results of one seed: the violated guarantees, and how often each difficult situation
+    occurred.
 
     `timeline` has a (seconds, description) pair for each notable event.
     """
@@ -86,7 +87,7 @@ class Findings:
             self.violate(checker, message)
 
     def log_event(self, message: str) -> None:
-        """Add an event to the timeline that `--timeline` prints."""
+        """Add an event to the timeline that the option `--story` prints."""
         self.timeline.append((self._now(), message))
 
     def reach(self, branch: str) -> None:

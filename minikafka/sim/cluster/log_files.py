@@ -61,7 +61,9 @@ class LogReader:
         return None
 
     def _segments(self) -> Iterator[tuple[int, FileNode]]:
-        """Yield the current segment, and then every segment that may contain the next offset."""
+        """Yield the segment that is being read, and then every segment that may contain
+        `next_offset`.
+        """
         current = self._disk.names.find(_segment_path(self._directory, self._base))
         if isinstance(current, FileNode):
             yield self._base, current
@@ -82,7 +84,9 @@ def segments(disk: SimDisk, directory: str) -> list[tuple[int, FileNode]]:
 
 
 def holds(disk: SimDisk, directory: str, batch: Batch, *, surely: bool) -> bool:
-    """Return whether a log contains `batch`. With `surely`, the batch must also be durable."""
+    """Return whether a log contains `batch`. If `surely` is true, the batch must also be certain to
+    survive a power loss.
+    """
     for base, node in reversed(segments(disk, directory)):
         if base <= batch.header.base_offset:
             data = disk.surely(_segment_path(directory, base)) if surely else node.data

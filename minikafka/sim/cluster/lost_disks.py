@@ -1,12 +1,15 @@
 """The `disks` workload, in which voters lose their disks or empty voters join a static quorum.
 
-A cluster creates topics and stops. Then some voters get an empty directory or an old backup. If
-these voters are a majority, they start alone and write a second metadata history, whose epochs and
-offsets may be below, equal to or above the old ones.
+A cluster creates topics. Then some voters start with an empty directory or an old backup. If these
+voters are a majority, they start alone and write a second, unrelated metadata log (a second
+history). Its epochs and offsets may be below, equal to or above those of the original log.
 
-The other checkers assume a single history, so this workload has separate checks: no node gives up a
-topic, the nodes of one side stop and report why, the documented recovery procedure works, and no
-node stops if a majority has kept its disks.
+The other checkers assume a single history, so this workload has its own checks:
+
+- No node discards one of the original topics.
+- Either all nodes with the old history or all nodes with the new history stop and report why.
+- The documented recovery procedure works.
+- No node stops if a majority of the voters has kept its disks.
 """
 
 import asyncio
@@ -47,7 +50,9 @@ _SHORT_LOG: Final = {
 
 
 class LostDisksScenario:
-    """A scenario in which one kind of disk loss affects the nodes in `_affected`."""
+    """A scenario in which the voters in `_affected` lose their disks, get an old backup, or join
+    the quorum with empty disks.
+    """
 
     def __init__(self, cluster: SimCluster, disk_fault: str, random: Random) -> None:
         self._cluster, self._nodes, self._findings = cluster, cluster.nodes, cluster.findings
@@ -113,9 +118,12 @@ class LostDisksScenario:
             await self._stop(self._survivors)
 
     def _require_conflict(self) -> None:
-        """Require that all nodes of one history have stopped and reported the conflict.
+        """Require that all nodes on one side of a metadata conflict have stopped and reported the
+        conflict.
 
-        Usually the old nodes stop. If an old node wins the election, the new nodes stop instead.
+        One side consists of the old nodes, which have the original metadata log, and the other of
+        the nodes that started with empty disks. Usually the old nodes stop. If an old node wins the
+        election, the new nodes stop instead.
         """
         stopped = {
             node_id: str(node.failure)
@@ -175,9 +183,10 @@ class LostDisksScenario:
     # -- starting and stopping nodes --------------------------------------------------------------
 
     async def _make_history(self, members: Sequence[int], prefix: str) -> set[str]:
-        """Run the members for up to three epochs, and return the names of up to eight new topics.
+        """Fill the metadata log of the nodes in `members`, and return the names of the new topics.
 
-        The topics are created only if the members include a broker.
+        The nodes are restarted up to two times, so that the log has several epochs. Then up to
+        eight topics are created, but only if `members` includes a broker.
         """
         for _ in range(int(3 * self._random() ** 2)):
             await self._stop(members)
@@ -234,8 +243,9 @@ class LostDisksScenario:
         await self._cluster.until(RECOVERY_TIMEOUT_S, describe_differences)
 
     def _known_topics(self, node_id: int) -> set[str] | None:
-        """Return the node's topics, or None unless it is serving and has caught up with a
-        leader.
+        """Return the names of the topics that a node knows.
+
+        Return None if the node is not serving requests or has not caught up with a quorum leader.
         """
         node = self._nodes[node_id]
         quorum = quorum_of(node.broker) if node.broker is not None and node.is_serving else None
@@ -259,7 +269,8 @@ def run_lost_disks(
 ) -> ClusterOutcome:
     """Run one seed of the `disks` workload, with the same arguments as `run_cluster`.
 
-    Exactly one of `faults` is injected, so `keep` is ignored.
+    The workload injects exactly one of the faults in `faults`. It has no fault schedule, so it
+    ignores `keep`.
     """
     with simulation(f"disks {seed}", order=order, limit_s=LIMIT_S) as loop:
         loop.trace = [] if with_trace else None

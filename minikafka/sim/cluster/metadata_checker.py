@@ -65,7 +65,9 @@ class MetadataChecker:
         self._readers: dict[int, LogReader] = {}
 
     def leads(self, node_id: int, epoch: int, log_end_offset: int) -> None:
-        """Check that a new quorum leader is unique in its epoch and has all committed records."""
+        """Check that a newly elected quorum leader is the only leader in its epoch, and that it has
+        all committed records.
+        """
         first = self.leaders.setdefault(epoch, node_id)
         if first != node_id:
             message = f"nodes {first} and {node_id} both lead epoch {epoch} of the quorum"
@@ -100,8 +102,8 @@ class MetadataChecker:
             )
 
     def process_started(self, node_id: int) -> None:
-        """Start reading a node's log from the beginning, because a new process has started
-        there.
+        """Reset the checker's position in a node's metadata log to the beginning, because the node
+        has started a new process.
         """
         self.committed_at_start[node_id] = self.end_offset
         self._readers[node_id] = LogReader(self._nodes[node_id].disk, DIRECTORY)

@@ -34,8 +34,10 @@ FAULTS: Final = (
     "refused writes",
 )
 _DRAWN_SEPARATELY: Final = "refused writes"
-"""The fault that is drawn separately (see `refusals`), so that it does not change a seed's other
-faults.
+"""The kind of fault that makes coordinator writes fail.
+
+The number of such faults (`ClusterParameters.refusals`) is chosen separately, so that they do not
+change a seed's other faults.
 """
 _EQUAL_SPEEDS_SHARE: Final = 0.15
 _EXTREME_SHARE: Final = 0.4
@@ -150,7 +152,9 @@ def random_parameters(
 
 
 def between(random: Random, low: float, high: float) -> float:
-    """Draw a log-uniform number, so that the range 1 to 10 is as likely as 10 to 100."""
+    """Return a random number from a log-uniform distribution, in which a result between 1 and 10 is
+    as likely as a result between 10 and 100.
+    """
     return float(low * (high / low) ** random())
 
 
@@ -170,7 +174,7 @@ def _topics(random: Random, replicas: int) -> tuple[TopicPlan, ...]:
 
 
 def _settings(random: Random, replicas: int) -> dict[str, str]:
-    """Draw the broker settings that all nodes share."""
+    """Choose at random the broker settings that all nodes share."""
 
     def drawn(low: float, high: float, usual: int) -> int:
         value = int(between(random, low, high))

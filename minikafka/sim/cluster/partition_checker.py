@@ -1,12 +1,12 @@
-"""Checks that committed records are identical on all replicas, never change, and are on the whole
-ISR.
+"""Checks that committed records are identical on all replicas, never change, and are stored by
+every member of the ISR.
 
 When a node advances its high watermark, the checker reads the newly committed batches from that
 node's disk. The first node to commit a batch defines its content, and at that moment every ISR
 member must have the batch.
 
-`unclean_shutdowns` reports which committed records Kafka may lose. It does so at the moment when
-the loss becomes possible, never in hindsight.
+The module `unclean_shutdowns` reports which committed records Kafka is allowed to lose. It reports
+them at the moment when the loss becomes possible, and never after a loss has been detected.
 """
 
 from collections.abc import Callable
@@ -65,9 +65,10 @@ class CommittedLog:
         return self.risk_epoch >= 0
 
     def may_have_been_restored(self, offset: int) -> bool:
-        """Return whether a second power loss may have restored the record after its truncation.
+        """Return whether a record that was truncated from the log may have reappeared after a
+        second power loss.
 
-        This can happen because a truncation is not flushed.
+        A power loss can undo a truncation, because truncations are not flushed to disk.
         """
         for base, known in self.batches.items():
             if base <= offset < known.next_offset:
@@ -76,7 +77,7 @@ class CommittedLog:
 
     @property
     def safe_end(self) -> int:
-        """The offset below which no record may be lost."""
+        """The offset below which Kafka is not allowed to lose any record of this partition."""
         return max((k.next_offset for k in self.batches.values() if not k.at_risk), default=0)
 
     def put(self, batch: Batch, values: tuple[tuple[int, bytes], ...]) -> None:
@@ -90,8 +91,10 @@ class CommittedLog:
         self.end_offset = max(self.end_offset, known.next_offset)
 
     def at_risk(self, offset: int, leader_epoch: int) -> list[tuple[int, bytes]]:
-        """Mark the records from `offset` on as at risk, and return the newly marked (offset, value)
-        pairs.
+        """Mark the records from `offset` on as at risk, which means that Kafka is allowed to lose
+        them.
+
+        Return the (offset, value) pairs of the records that were not already marked.
         """
         lost: list[tuple[int, bytes]] = []
         self.risk_epoch = max(self.risk_epoch, leader_epoch)
@@ -103,9 +106,10 @@ class CommittedLog:
         return lost
 
     def forget(self, base_offset: int, next_offset: int) -> bool:
-        """Remove the batches in an overwritten offset range.
+        """Remove the committed batches in an offset range that a node has overwritten with other
+        records.
 
-        Return False, and remove nothing, if any of these batches is not at risk.
+        Return False, and remove nothing, if Kafka was not allowed to lose one of these batches.
         """
         ending = [
             base
@@ -167,8 +171,8 @@ class PartitionChecker:
             reader.rewind(0)  # A new leader's whole log is checked up to the high watermark.
 
     def process_started(self, node_id: int) -> None:
-        """Start reading a node's logs from the beginning, because a new process has started
-        there.
+        """Reset the checker's positions in a node's partition logs to the beginning, because the
+        node has started a new process.
         """
         for node_and_key in [found for found in self._readers if found[0] == node_id]:
             del self._readers[node_and_key]
@@ -319,9 +323,10 @@ class PartitionChecker:
         )
 
     def elected_uncleanly(self, key: TopicIdPartition, name: str, leader: int) -> None:
-        """Handle an unclean election by marking the records that the new leader may lose.
+        """After an unclean election, mark the committed records that Kafka is now allowed to lose.
 
-        These are all records from the first difference between its log and the committed log.
+        These are all records from the first offset at which the new leader's log differs from the
+        committed log.
         """
         known, end = self.log(key).batches, 0
         for header, _ in LogReader(*self._files(leader, name)).below(_ALL):
@@ -341,8 +346,9 @@ class PartitionChecker:
 
 
 def _identity(header: BatchHeader) -> tuple[int, int, int]:
-    """Return the next offset, leader epoch and CRC, which are the first three fields of
-    `_CommittedBatch`.
+    """Return the values that identify a batch: its next offset, leader epoch and CRC.
+
+    These values are also the first three fields of `_CommittedBatch`.
     """
     return header.next_offset, header.partition_leader_epoch, header.crc
 

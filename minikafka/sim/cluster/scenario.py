@@ -155,8 +155,9 @@ def run_cluster(
 
 
 def _with_light_traffic(parameters: ClusterParameters, schedule: list[Fault]) -> ClusterParameters:
-    """Return parameters that cause fewer records and fewer empty follower fetches between
-    faults.
+    """Return modified cluster parameters that cause less traffic between the faults.
+
+    Producers write fewer records, and followers send fewer fetches that return nothing.
     """
     settings, wait = dict(parameters.settings), "replica.fetch.wait.max.ms"
     wait_ms, lag_ms = int(settings[wait]), int(settings["replica.lag.time.max.ms"])

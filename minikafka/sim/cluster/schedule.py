@@ -16,8 +16,9 @@ TARGETS: Final = ("any", "any", "controller", "leader", "follower", "coordinator
 class Fault(NamedTuple):
     """A scheduled fault.
 
-    `target` is a role, which is resolved to a node at time `at_s`. `draw` is a random number in [0,
-    1) that decides the details of the fault.
+    `target` names a role, such as "leader". The fault hits the node that has this role at time
+    `at_s`. `draw` is a random number, at least 0 and below 1, that determines the details of the
+    fault.
     """
 
     number: int
@@ -54,9 +55,10 @@ def draw_schedule(
 
 
 def shrink(numbers: Sequence[int], fails: Callable[[list[int]], bool]) -> list[int]:
-    """Return a subset of the fault `numbers` for which `fails` is still true.
+    """Return a subset of the faults in `numbers` that still makes the seed fail.
 
-    The search tries to remove large groups of faults first, and then smaller groups.
+    `fails` runs the seed with a given list of fault numbers and returns whether it failed. The
+    search tries to remove large groups of faults first, and then smaller groups.
     """
     kept = list(numbers)
     size = len(kept)

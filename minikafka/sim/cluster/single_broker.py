@@ -18,8 +18,11 @@ from minikafka_client.fetched import TopicPartition
 from minikafka_client.offsets import LATEST
 
 Durability = Literal["page-cache", "fsync"]
-"""`fsync` sets flush.messages=1 on the topics. `page-cache` is Kafka's default, with which a
-power loss may lose unflushed records but a kill may not."""
+"""The durability mode of a single broker's topics.
+
+"fsync" sets flush.messages=1 on the topics. "page-cache" is Kafka's default. In that mode,
+unflushed records are allowed to be lost in a power loss, but not when the process is killed.
+"""
 
 TOPOLOGY: Final = "1"
 FAULTS: Final = (
@@ -96,7 +99,11 @@ class SingleBroker:
         injector.workload_faults[KILL_AFTER_DELETION] = self._kill_after_deletion
 
     def crash_before_final_check(self) -> None:
-        """Crash the broker once more, so that the final check reads what recovery has restored."""
+        """Crash the broker one last time, so that the final check reads the logs as crash recovery
+        has restored them.
+
+        Do nothing if the seed has no faults.
+        """
         if self._cluster.parameters.fault_count:
             self._node.crash(power=self._cluster.loop.stream("end").random() < 0.5)
 

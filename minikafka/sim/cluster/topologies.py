@@ -61,8 +61,8 @@ TOPOLOGIES: Final[dict[str, tuple[NodePlan, ...]]] = {
     "4": _combined(4),
     "1": _combined(1),
 }
-"""The layouts that `--nodes` selects. `3` is three combined nodes, and `1+3` is one controller and
-three brokers.
+"""The cluster layouts that `--nodes` selects. For example, "3" is three nodes that are each both
+broker and controller, and "1+3" is one controller and three brokers.
 """
 
 

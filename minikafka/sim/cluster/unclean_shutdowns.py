@@ -54,8 +54,8 @@ class UncleanShutdowns:
                 self._durable_ends[broker_id, (topic.topic_id, index)] = end
 
     def crashed(self, broker_id: int, power: bool) -> None:
-        """Record that a broker was killed or lost power, and check the partitions that relied on
-        it.
+        """Record that a broker was killed or lost power, and check whether any partition is now
+        allowed to lose records.
         """
         epoch = self._metadata.broker_epoch(broker_id)
         self._died[broker_id] = epoch
@@ -66,11 +66,12 @@ class UncleanShutdowns:
                 self.check_partition((topic.topic_id, index), partition)
 
     def check_partition(self, key: TopicIdPartition, partition: PartitionImage) -> None:
-        """Mark unflushed records as at risk if no ISR or ELR member is left to protect them.
+        """Mark a partition's unflushed records as at risk of loss if no member of its ISR or ELR is
+        certain to still have them.
 
         That is the case if all members had an unclean shutdown, whether or not the controller knows
-        it yet, and at least one lost power. Call this after an unclean shutdown and after a change
-        of the ISR or the ELR.
+        it yet, and at least one member lost power. Call this method after an unclean shutdown and
+        after a change of the ISR or the ELR.
         """
         members = dict.fromkeys((*partition.isr, *partition.elr))
         if not all(self.has_died(member) for member in members):

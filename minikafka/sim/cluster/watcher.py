@@ -22,7 +22,7 @@ _HW: Final = "the high watermark never exceeds the log end offset"
 
 
 class _ReplicaState(NamedTuple):
-    """The state of a partition replica after the last callback."""
+    """The state that a partition replica had after its broker's most recent event loop callback."""
 
     high_watermark: int
     log_end_offset: int
@@ -56,7 +56,9 @@ class _ProcessState:
 
 
 class Watcher:
-    """The observer that a simulated cluster installs as the loop's `watch` callback."""
+    """Inspects the brokers of a simulated cluster. The simulated event loop calls this object (as
+    its `watch` hook) after every callback.
+    """
 
     def __init__(
         self,

@@ -16,7 +16,7 @@ from minikafka.sim.queues.queue_checker import QueueChecker
 from minikafka.sim.queues.task_checker import TaskChecker
 
 POISON: Final = b"poison"
-"""The prefix of a job that fails on every attempt."""
+"""The prefix of the record value that marks a job whose processing always fails."""
 
 
 @dataclass
@@ -37,7 +37,9 @@ class QueueContext:
     alterations: int = 0
 
     def chance(self, random: Random, share: float) -> bool:
-        """Return True with probability `share`, but always False after the faults are over."""
+        """Return True with probability `share`. Once the fault phase of the run has ended, always
+        return False.
+        """
         return random() < share and not self.faults_are_over
 
 
@@ -47,7 +49,8 @@ ClientMain = Callable[[QueueContext, str, Random], Coroutine[Any, Any, None]]
 
 
 async def keep_running(context: QueueContext, machine_name: str, client_main: ClientMain) -> None:
-    """Run a client on a machine, and restart it until the seed is over.
+    """Run a client on a machine, and restart the client whenever it stops, until the simulation run
+    ends.
 
     At random times, the client is killed, loses power, hangs, or has its connections reset.
     """

@@ -1,4 +1,7 @@
-"""The producer of the queue's jobs, which writes plain batches and transactions that may abort."""
+"""The producer that writes the jobs of the `queues` workload.
+
+It writes some jobs in non-transactional batches, and others in transactions that may abort.
+"""
 
 import asyncio
 from contextlib import closing, suppress
@@ -34,7 +37,9 @@ class Feeder:
         self._numbers = count()
 
     async def run(self) -> None:
-        """Write jobs until the faults are over, and leave no transaction open."""
+        """Write jobs until the fault phase of the run has ended. No transaction is left open
+        afterwards.
+        """
         producer = TransactionalProducer(self._client, "feeder", 2, _TRANSACTION_TIMEOUT_MS)
         is_ready = False
         with closing(self._client):

@@ -21,7 +21,9 @@ from minikafka.sim.queues.queue_checker import Leader, QueueChecker
 
 @contextmanager
 def probe_leaders(checker: QueueChecker, findings: Findings) -> Iterator[None]:
-    """Observe all share partition leaders inside the `with` block."""
+    """While the `with` block runs, report the deliveries and acknowledgements of all share
+    partition leaders to the checker.
+    """
 
     def acquire(original: Any, fetch: DelayedShareFetch, topic_partition: Any, *rest: Any) -> Any:
         member_id, led = fetch._session.member_id, fetch._session.partitions[topic_partition]

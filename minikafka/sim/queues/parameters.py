@@ -17,8 +17,8 @@ LOCK_S: Final = 1.0
 SESSION_S: Final = 0.8
 HEARTBEAT_S: Final = 0.2
 WINDOW: Final = 100
-"""The maximum number of in-flight records per partition. Like `LOCK_S`, it is the minimum that
-Kafka allows.
+"""The limit on in-flight records per partition. The workload uses the lowest limit that Kafka
+allows, as it does for the lock duration `LOCK_S`.
 """
 
 RAW, CONSUMER, SERVICE = "raw", "ShareConsumer", "ShareService"
@@ -86,7 +86,7 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """Draw the parameters of a seed's clients."""
+    """Choose at random the parameters of the clients in the `queues` workload."""
     others = (RAW, RAW, CONSUMER, SERVICE)
     return WorkloadParameters(
         workers=(RAW, *(others[int(random() * 4)] for _ in range(1 + int(random() * 2)))),
@@ -104,7 +104,9 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
+    """Choose at random the cluster parameters of a seed. If `topology` is None, the cluster has one
+    or three nodes.
+    """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     parameters = short_timeout_cluster(
         random, topology, weights, lambda n: _settings(random, n, workload)

@@ -28,8 +28,10 @@ LIMITED: Final = "delivery counts increase and stay within the delivery limit"
 GENUINE: Final = "workers receive the log's records, and only committed ones with read_committed"
 
 _EARLY_S: Final = 0.005
-"""The tolerance for locks that expire early. Leaders count whole milliseconds, and read the clock
-before they read the disk.
+"""How many seconds early a record lock may expire without counting as a violation.
+
+This tolerance is needed because leaders count whole milliseconds, and read the clock before they
+read the disk.
 """
 _FINAL: Final = (AcknowledgeType.ACCEPT, AcknowledgeType.REJECT, AcknowledgeType.GAP)
 _BRANCH_OF: Final = {
@@ -61,11 +63,13 @@ class _Lock:
 
 @dataclass
 class _Pass:
-    """One pass of the group over a partition. Altering the group's offset starts a new pass.
+    """One pass of the share group through a partition. Altering the group's offset starts a new
+    pass.
 
-    `begin` is the first offset of the pass, or None until `latest` has been resolved. `settled`
-    contains the offsets that a lock holder has acknowledged as finished. `answered` maps the
-    offsets whose acknowledgement was confirmed to the epoch of the confirming leader.
+    `begin` is the first offset of the pass. If the group starts at the "latest" offset, `begin` is
+    None until that offset is known. `settled` contains the offsets that a lock holder has
+    acknowledged as finished. `answered` maps each offset whose acknowledgement was confirmed to the
+    epoch of the confirming leader.
     """
 
     begin: int | None
@@ -123,7 +127,9 @@ class QueueChecker:
         return sorted(self._cluster.metadata.image.topics[JOBS].partitions)
 
     def describe_unfinished(self) -> str:
-        """Describe the partitions whose stored start offset is below the log end, or return ""."""
+        """Describe the partitions whose stored start offset is below the log end offset. Return an
+        empty string if there are none.
+        """
         starts = {index: self._partition(index).current.stored_start for index in self.indexes()}
         return "; ".join(
             f"{JOBS}-{index} is finished only up to offset {start} of {self.log(index).end_offset}"
@@ -141,9 +147,10 @@ class QueueChecker:
         return self._count_at_first_delivery is not None and index >= self._count_at_first_delivery
 
     def _pass(self, leader: Leader) -> _Pass:
-        """Return the pass that `leader` is serving.
+        """Return the state of the pass through the partition that `leader` is serving.
 
-        Leaders are not notified when offsets are altered, so this may be an earlier pass.
+        Altering the group's offset starts a new pass. Leaders are not notified of that, so a leader
+        may still be serving an earlier pass.
         """
         partition = self._partition(leader.partition)
         return partition.passes.get(leader.state_epoch, partition.current)
@@ -151,8 +158,10 @@ class QueueChecker:
     # -- leader events ----------------------------------------------------------------------------
 
     def delivered(self, leader: Leader, member_id: str, counts: Mapping[int, int]) -> None:
-        """Check a delivery, whose response may never arrive. `counts` maps offsets to delivery
-        counts.
+        """Check the records that a leader delivers to a member, even if the member never receives
+        the response.
+
+        `counts` maps each delivered offset to its delivery count.
         """
         if self._count_at_first_delivery is None:
             self._count_at_first_delivery = len(self.indexes())
@@ -211,7 +220,9 @@ class QueueChecker:
                     )
 
     def applied(self, leader: Leader, member_id: str, types: Mapping[int, int]) -> None:
-        """Record that the leader has accepted the acknowledgements, and extend renewed locks."""
+        """Record that a leader has applied a member's acknowledgements, and extend the locks that
+        the member renewed.
+        """
         for kind in sorted(set(types.values())):
             self._findings.reach(_BRANCH_OF[AcknowledgeType(kind)])
         for offset, lock in self._locks_of(leader, member_id, types):
@@ -257,8 +268,10 @@ class QueueChecker:
         self._findings.require(is_genuine or offset < log.deleted_end, GENUINE, message)
 
     def committed(self, accepted: Iterable[tuple[int, int]]) -> None:
-        """Require that a leader has confirmed each (partition index, offset) that the SDK
-        committed.
+        """Check the records whose acknowledgements the SDK has reported as committed.
+
+        A leader must have confirmed the acknowledgement of each record. Records are given as
+        (partition index, offset).
         """
         self._findings.reach("SDK committed")
         for index, offset in accepted:
@@ -326,10 +339,11 @@ class QueueChecker:
             loop.at(loop.now, self._check_finished, index, current, finished)
 
     def _initialized(self, partition: _Partition, value: ShareSnapshotValue) -> None:
-        """Handle an initialization of the share partition's state.
+        """Handle a record that initializes the state of a share partition.
 
-        A new pass starts only if the operator requested this start offset. Otherwise the current
-        pass continues, and skipped or repeated records count as violations.
+        If the operator requested the new start offset, the checker starts tracking the partition
+        afresh from that offset. Otherwise the checker keeps its current state, so skipped or
+        repeated records count as violations.
         """
         partition.made = value.state_epoch, value.create_timestamp
         if value.start_offset in partition.alterations:

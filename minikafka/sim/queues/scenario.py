@@ -40,7 +40,9 @@ _WORKERS: Final[dict[str, ClientMain]] = {
 
 
 async def _run(context: QueueContext, schedule: list[Fault]) -> None:
-    """Run the workload and its final checks. Fault times are relative to the clients' start."""
+    """Run the workload and its final checks. The times in the fault schedule count from the moment
+    when the clients start.
+    """
     cluster, loop, workload = context.cluster, context.cluster.loop, context.workload
     client_mains = {f"w{slot}": _WORKERS[kind] for slot, kind in enumerate(workload.workers)}
     client_mains |= {

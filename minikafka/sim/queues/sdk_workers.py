@@ -91,7 +91,9 @@ def _may_work(context: QueueContext) -> bool:
 
 
 def _work_s(context: QueueContext, random: Random) -> float:
-    """Draw the duration of a job in seconds. Some jobs take longer than their record lock lasts."""
+    """Return a random processing time for a job, in seconds. Some times exceed the duration of the
+    record lock.
+    """
     return 1.5 * LOCK_S if context.chance(random, 0.05) else between(random, 0.002, 0.1)
 
 

@@ -1,4 +1,6 @@
-"""Checks task ownership in the streams group, both in the coordinator's log and at the members."""
+"""Checks which members own the tasks of the streams group, both according to the coordinator's log
+and according to the members themselves.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -45,7 +47,7 @@ def tasks_of(active: Iterable[Any], standby: Iterable[Any]) -> list[Task]:
 class TaskChecker:
     """Checks the task assignment of one streams group.
 
-    A member is no longer checked once the coordinator's log has removed it.
+    The checker ignores a member once the coordinator's log records that the member was removed.
     """
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:

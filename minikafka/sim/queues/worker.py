@@ -35,8 +35,9 @@ Acknowledgements = dict[int, dict[int, AcknowledgeType]]
 class _Session:
     """The worker's share session with one broker.
 
-    `held` has the acquired values by partition index and offset, with None for a gap.
-    `acknowledgements` has earlier acknowledgements, which the worker may send again.
+    `held` contains the values of the acquired records by partition index and offset. The value is
+    None for an offset that has no record (a gap). `acknowledgements` contains earlier
+    acknowledgements, which the worker may send again.
     """
 
     epoch: int = INITIAL_EPOCH
@@ -46,7 +47,7 @@ class _Session:
 
 
 async def run_worker(context: QueueContext, name: str, random: Random) -> None:
-    """Run a worker until the seed is over or its process is killed."""
+    """Run a worker until the simulation run ends or the worker's process is killed."""
     with closing(ProtocolClient(context.cluster, name)) as client:
         await Worker(context, name, random, client).run()
 
@@ -71,7 +72,7 @@ class Worker:
         self._sessions: dict[int, _Session] = {}
 
     async def run(self) -> None:
-        """Send heartbeats, fetches and acknowledgements until the seed is over."""
+        """Send heartbeats, fetches and acknowledgements until the simulation run ends."""
         context, fetches_outside = self._context, self._random() < 0.3
         while not context.is_over:
             await self._heartbeat()
@@ -143,8 +144,9 @@ class Worker:
                 del self._sessions[broker_id]
 
     def _decisions(self, session: _Session, *, may_renew: bool) -> Acknowledgements:
-        """Choose acknowledgements for the held records. The worker keeps the records that
-        it omits.
+        """Choose how to acknowledge the records that the worker has acquired.
+
+        The worker continues to hold any record for which the result has no acknowledgement.
         """
         acknowledgements: Acknowledgements = {}
         for index, held in list(session.held.items()):
@@ -250,8 +252,10 @@ class Worker:
         session.epoch = INITIAL_EPOCH if closes else session.epoch + 1
 
     def _batches(self, messages: Any, types: dict[int, AcknowledgeType]) -> list[Any]:
-        """Group consecutive offsets into batches. A batch lists only one type if all its types are
-        equal.
+        """Group consecutive offsets into acknowledgement batches.
+
+        If all offsets in a batch have the same acknowledgement type, the batch lists that type only
+        once.
         """
         batches: list[Any] = []
         for offset, kind in sorted(types.items()):

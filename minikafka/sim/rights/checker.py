@@ -52,17 +52,21 @@ class AuthorizationChecker:
             self._history.append((image.offset, list(image.acls.values())))
 
     def known_to(self, node_id: int) -> int:
-        """Return the metadata offset that a broker must know.
+        """Return the offset up to which a broker is required to know the metadata log.
 
-        This is the offset that the broker has applied, but at least the last offset that was
-        committed before the broker started.
+        The result is the larger of two offsets: the last offset that the broker has applied, and
+        the last offset that was committed before the broker started.
         """
         broker = self._cluster.nodes[node_id].broker
         applied = -1 if broker is None or broker.quorum is None else broker.quorum.image.offset
         return max(applied, self._cluster.metadata.committed_at_start[node_id] - 1)
 
     def allowed(self, attempt: Attempt) -> None:
-        """Check an attempt that succeeded, or that failed for a reason other than authorization."""
+        """Check that the ACLs permitted a request that the broker authorized.
+
+        A request counts as authorized if it succeeded, or if it failed for a reason other than
+        authorization.
+        """
         self._cluster.findings.reach(f"{attempt.operation.name} allowed")
         self._cluster.findings.require(
             True in self._decisions(attempt), NO_UNAUTHORIZED_ACCESS, f"{attempt} was allowed"
@@ -75,8 +79,8 @@ class AuthorizationChecker:
         )
 
     def check_log(self, values: Iterable[bytes]) -> None:
-        """Require that every value in a log was written with permission, even if it got no
-        response.
+        """Require that the producer of every value in a log had permission to write it, even if the
+        producer received no response.
         """
         for value in values:
             attempt = self.sent[value]

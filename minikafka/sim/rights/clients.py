@@ -180,8 +180,8 @@ class Tenant(_Client):
         self._check(attempt, code)
 
     async def _read(self, channel: Channel, broker_id: int, attempt: Attempt) -> None:
-        """Fetch all topics from their start. Later requests in the fetch session do not list them
-        again.
+        """Fetch all topics from their first offset. Later requests in the same fetch session do not
+        list the topics again.
         """
         session_id, epoch = self._sessions.pop(broker_id, (0, 0))
         partitions = [FetchPartition(partition=0, partition_max_bytes=100)]

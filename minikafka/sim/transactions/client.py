@@ -87,7 +87,11 @@ class ProtocolClient:
         return response
 
     async def call_at(self, broker_id: int, call: Call) -> Any:
-        """Send a request once to the given broker, ignoring its route. Raises like `call_once`."""
+        """Send a request once to the given broker, and not to the broker that the request's route
+        selects.
+
+        Raises `KafkaError` in the same cases as `call_once`.
+        """
         if broker_id < 0:
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE)
         try:

@@ -72,8 +72,9 @@ class GroupMember:
         self._adopt(response.member_epoch, response.assignment.topic_partitions)
 
     async def leave(self) -> None:
-        """Leave the group, or raise `KafkaError`. The coordinator keeps a static member's
-        partitions.
+        """Leave the group. Raises `KafkaError` if the request fails.
+
+        If the member is static, the coordinator keeps its partitions reserved for it.
         """
         self._adopt(_JOIN, [])
         await self._client.call(self._heartbeat(_LEAVE_STATIC if self.instance_id else _LEAVE))
@@ -138,7 +139,10 @@ async def fetch(
     read_committed: bool = True,
     max_bytes: int = 1 << 20,
 ) -> Fetched:
-    """Fetch from the partition leader without waiting for new records. Raises `KafkaError`."""
+    """Fetch records from the partition leader without waiting for new records to arrive.
+
+    Raises `KafkaError` if the fetch fails.
+    """
     partition = FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=max_bytes)
     request = FetchRequest(
         isolation_level=int(read_committed),

@@ -64,11 +64,15 @@ class GroupChecker:
             owners[member.epoch] = member
 
     def commits(self, member: GroupMember, metadata: str) -> None:
-        """Record that a member is about to commit an offset with this unique metadata."""
+        """Record that a member is about to commit an offset. The commit's unique metadata string
+        identifies the commit in the log.
+        """
         self._committers[metadata] = member.member_id
 
     def acknowledged(self, index: int, offset: int) -> None:
-        """Record that EndTxn has committed an offset. The marker may not be written yet."""
+        """Record that a successful EndTxn request has committed a group offset. The transaction's
+        commit marker may not be written yet.
+        """
         self._acknowledged[index] = max(offset, self._acknowledged[index])
 
     def lowest_offset(self, index: int) -> int:
@@ -76,8 +80,8 @@ class GroupChecker:
         return max(self.offsets[index], self._acknowledged[index])
 
     def pending(self, index: int) -> set[str]:
-        """Return the metadata of the partition's offset commits that are waiting for their
-        markers.
+        """Return the metadata strings of a partition's transactional offset commits whose
+        transaction markers have not been written yet.
         """
         return {
             metadata
@@ -89,8 +93,8 @@ class GroupChecker:
     def fetched(self, index: int, offset: int, lowest: int, pending: set[str]) -> None:
         """Check the `offset` that OffsetFetch has returned.
 
-        `lowest` and `pending` are the results of `lowest_offset` and `pending` from before the
-        request.
+        `lowest` and `pending` are the values that the methods `lowest_offset` and `pending`
+        returned before the request was sent.
         """
         message = f"OffsetFetch returned offset {offset} for partition {index}"
         self._findings.require(not pending & self.pending(index), STABLE, message)

@@ -121,7 +121,7 @@ class WorkloadParameters(NamedTuple):
 
 
 def random_workload(random: Random) -> WorkloadParameters:
-    """Draw the parameters of a seed's processors."""
+    """Choose at random the parameters of the service instances in the `transactions` workload."""
     return WorkloadParameters(
         versions=tuple(1 + int(random() * 2) for _ in range(2 + (random() < 0.2))),
         static_members=random() < 0.3,
@@ -139,7 +139,9 @@ def random_workload(random: Random) -> WorkloadParameters:
 def random_cluster(
     random: Random, topology: str | None, faults: Sequence[str], workload: WorkloadParameters
 ) -> ClusterParameters:
-    """Draw the cluster parameters of a seed. Without a `topology`, it has one or three nodes."""
+    """Choose at random the cluster parameters of a seed. If `topology` is None, the cluster has one
+    or three nodes.
+    """
     weights = {fault: _WEIGHTS[fault] for fault in faults}
     return short_timeout_cluster(random, topology, weights, lambda _: _settings(random, workload))
 

@@ -49,9 +49,9 @@ _ABORTED: Final = (ErrorCode.INVALID_TXN_STATE, ErrorCode.TRANSACTION_ABORTABLE)
 class Service:
     """The state that all instances of the service share.
 
-    `instances` has the newest instance in each slot, and `tasks` has the tasks that the instances
-    have started. Once `faults_are_over` is set, the instances stop misbehaving, and each exits
-    after one more commit.
+    When an instance is replaced, its successor takes over its slot. `instances` holds the newest
+    instance in each slot, and `tasks` holds the tasks that the instances have started. Once
+    `faults_are_over` is set, the instances stop misbehaving, and each exits after one more commit.
     """
 
     cluster: SimCluster
@@ -82,7 +82,11 @@ class _Crashed(Exception):
 
 
 class Processor:
-    """One instance of the service. `generation` counts the earlier instances in the same `slot`."""
+    """One instance of the simulated transactional service.
+
+    An instance that replaces another takes over its `slot`. `generation` is the number of earlier
+    instances in that slot.
+    """
 
     def __init__(
         self, service: Service, slot: int, generation: int = 0, transactional_id: str = ""
@@ -114,7 +118,9 @@ class Processor:
         service.instances[slot] = self
 
     async def run(self) -> None:
-        """Run transactions until the instance is replaced, or has committed after the faults."""
+        """Run transactions until a successor replaces this instance, or until the instance has
+        committed a transaction after the last fault.
+        """
         while not self._is_zombie:
             try:
                 if await self._step() and self._service.faults_are_over:
@@ -189,8 +195,10 @@ class Processor:
         return commit
 
     async def _write_all(self, transaction: Transaction, position: tuple[int, int] | None) -> bool:
-        """Write the output records and the next input `position`. Return False if a write was
-        abandoned.
+        """Write the output records of a transaction, and add the next input offset (`position`) to
+        the transaction.
+
+        Return False if one of the writes was abandoned.
         """
         producer, new_write = self._producer, self._service.transactions.new_write
         for _ in range(1 + int(self._random() * 2)):
@@ -210,8 +218,10 @@ class Processor:
         return is_written
 
     async def _write(self, call: Call) -> bool:
-        """Send a write and return True, or leave it in flight to race with the abort and return
-        False.
+        """Send one write of the current transaction, and return True once it has succeeded.
+
+        Sometimes the instance instead abandons the write while it is in flight, so that the write
+        races with the transaction's abort. In that case, return False.
         """
         if self._chance(self._service.workload.stray_share / 4):
             self._service.spawn(self._stray("write", call, between(self._random, 1e-5, 0.1)))
@@ -224,8 +234,8 @@ class Processor:
         return True
 
     def _fence_stray_write(self) -> None:
-        """Request a new epoch under protocol version 1, to keep a late write out of the next
-        transaction.
+        """With transaction protocol version 1, request a new producer epoch, so that a delayed
+        write cannot become part of the next transaction.
         """
         self._needs_epoch |= self._producer.version == 1
 
@@ -266,7 +276,9 @@ class Processor:
                 self._findings.reach(f"stray {kind} accepted")
 
     async def _maybe_fail(self) -> None:
-        """Crash or hang at random. After hanging, the instance may find that it has become a
+        """At random, make this instance crash or hang.
+
+        While the instance hangs, a successor may replace it, which turns the instance into a
         zombie.
         """
         workload = self._service.workload
@@ -285,7 +297,8 @@ class Processor:
         return self._service.instances[self._slot] is not self
 
     def _start_successor(self, reason: str) -> None:
-        """Start the next instance in this slot, with the same or a new transactional id.
+        """Start the instance that replaces this one. The successor uses either the same
+        transactional id or a new one.
 
         With a new id, only the consumer group can fence the old instance (KIP-447).
         """

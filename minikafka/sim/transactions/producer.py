@@ -38,10 +38,10 @@ _END_TXN: Final = {1: 4, 2: 5}
 
 
 class TransactionalProducer:
-    """A producer that tracks its id, epoch and sequence numbers. Its coroutines raise `KafkaError`.
+    """A transactional producer that tracks its id, epoch and sequence numbers.
 
-    The `prepare_*` methods return a request without sending it, so that the caller can send the
-    request late or twice.
+    Its async methods raise `KafkaError` if a request fails. The `prepare_*` methods return a
+    request without sending it, so that the caller can send the request late or twice.
     """
 
     def __init__(
@@ -72,8 +72,9 @@ class TransactionalProducer:
         self._enter_epoch(response.producer_id, response.producer_epoch)
 
     async def prepare_produce(self, topic: str, index: int, *values: str) -> Call:
-        """Build a Produce request for one batch. With version 1, first add the partition to the
-        transaction.
+        """Build a Produce request for one batch.
+
+        With transaction protocol version 1, first add the partition to the transaction.
         """
         route = Route(topic, index)
         if self.version == 1 and route not in self._added:

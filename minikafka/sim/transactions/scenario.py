@@ -1,7 +1,8 @@
-"""The `transactions` workload: an exactly-once service and a read_committed consumer under faults.
+"""The `transactions` workload, which runs an exactly-once service and a read_committed consumer
+while faults are injected.
 
-A run is short and dense. All faults are scheduled within half a second. Half of them wait for the
-moment when a transaction's outcome is decided but its markers are not written yet.
+A run is short, and all its faults are scheduled within half a second. Half of the faults are
+delayed until a moment when a transaction's outcome is decided but its markers are not written yet.
 """
 
 import asyncio
@@ -65,7 +66,9 @@ class TransactionScenario:
         cluster.fault_injector.aim = self._aim
 
     async def run(self, schedule: list[Fault]) -> None:
-        """Run the workload and its final checks. Fault times are relative to the clients' start."""
+        """Run the workload and its final checks. The times in the fault schedule count from the
+        moment when the clients start.
+        """
         cluster, loop, service = self._cluster, self._cluster.loop, self._service
         machines = [f"p{slot}" for slot in range(len(service.workload.versions))]
         cluster.connect(machines)

@@ -1,9 +1,8 @@
-"""Checks that no transaction hangs, by requiring that the last stable offset passes each record in
-time.
+"""Checks that no transaction stays open for too long.
 
-The time limit is the sum of the transaction timeout, one interval of the coordinator's timeout
-check, and the time to replicate the abort and its markers. A fault extends the limit until the
-cluster has recovered.
+The last stable offset must advance past each transactional record within a time limit. The limit is
+the sum of the transaction timeout, one interval of the coordinator's timeout check, and the time to
+replicate the abort and its markers. A fault extends the limit until the cluster has recovered.
 """
 
 import asyncio
@@ -21,7 +20,9 @@ _REPLICATION_S: Final = 0.1
 
 
 class StableOffsetChecker:
-    """Tracks the offset and commit time of each transactional batch until the batch is stable."""
+    """Tracks when each transactional batch was committed to the log, until the last stable offset
+    has advanced past that batch.
+    """
 
     def __init__(self, cluster: SimCluster, workload: WorkloadParameters) -> None:
         self._cluster = cluster

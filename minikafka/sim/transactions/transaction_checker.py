@@ -87,8 +87,10 @@ class TransactionChecker:
     # -- client events ----------------------------------------------------------------------------
 
     def initialized(self, producer: TransactionalProducer) -> None:
-        """Record a successful InitProducerId, which fences the id's transactions that have not
-        begun to commit.
+        """Record that an InitProducerId request has succeeded.
+
+        The request fences all earlier transactions of the same transactional id that have not begun
+        to commit.
         """
         for each in self.transactions:
             if each.transactional_id == producer.transactional_id and not each.wants_commit:
@@ -238,8 +240,10 @@ class TransactionChecker:
     # -- final checks -----------------------------------------------------------------------------
 
     def check_final_state(self) -> None:
-        """Compare each transaction's outcome with its producer's response, after all markers are
-        written.
+        """Check that each transaction's outcome in the logs matches the response that its producer
+        received.
+
+        Call this method after all transaction markers have been written.
         """
         for each in self.transactions:
             if each.ended_by_stray:
