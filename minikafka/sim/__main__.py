@@ -126,7 +126,9 @@ def _options() -> argparse.Namespace:
         "--seeds", type=int, default=100, help="the number of seeds to run (default: 100)"
     )
     parser.add_argument(
-        "--minutes", type=float, help="run seeds for this many minutes instead of --seeds"
+        "--minutes",
+        type=float,
+        help="keep running seeds for this many minutes, and ignore the count in --seeds",
     )
     parser.add_argument("--first", type=int, default=0, help="the first seed to run (default: 0)")
     parser.add_argument(
@@ -149,24 +151,29 @@ def _options() -> argparse.Namespace:
         "--durability",
         choices=("page-cache", "fsync"),
         default="page-cache",
-        help="with one node, 'fsync' sets flush.messages=1 on the topics (default: page-cache)",
+        help="how the 'records' workload stores data on a single node: 'fsync' flushes every "
+        "record to disk "
+        "(flush.messages=1), and 'page-cache' does not (default: page-cache)",
     )
     parser.add_argument(
         "--order",
         choices=("hosts", "shuffle"),
         default="hosts",
-        help="'shuffle' also reorders the callbacks within each process (default: hosts)",
+        help="the order of event loop callbacks: 'hosts' interleaves the simulated processes at "
+        "random but keeps the order within each process, and 'shuffle' also reorders the "
+        "callbacks within each process (default: hosts)",
     )
     _add_fault_options(parser)
     parser.add_argument(
         "--all-branches",
         action="store_true",
-        help="fail unless the seeds together reach every situation that the workload lists",
+        help="exit with status 1 unless each difficult situation that the workload should cover, "
+        "such as a log truncation, occurs in at least one seed",
     )
     parser.add_argument(
         "--light",
         action="store_true",
-        help="produce fewer records between faults (records workload)",
+        help="produce fewer records between faults (applies only to '--workload records')",
     )
     parser.add_argument(
         "--story", action="store_true", help="print a timeline of faults, elections and ISR changes"
@@ -188,7 +195,8 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--faults",
         help="a comma-separated list of the faults that seeds choose from, or 'none'. "
-        f"For one node: {', '.join(single_broker.FAULTS)}, and only on request "
+        f"For one node: {', '.join(single_broker.FAULTS)}. Also for one node, but only if named "
+        "in this option: "
         f"{', '.join(single_broker.STORAGE_FAULTS)}. "
         f"For clusters: {', '.join(CLUSTER_FAULTS)}. "
         f"For the transactions workload: {', '.join(transactions.FAULTS)}. "
@@ -196,12 +204,15 @@ def _add_fault_options(parser: argparse.ArgumentParser) -> None:
         f"For the disks workload: {', '.join(lost_disks.DISK_FAULTS)}.",
     )
     parser.add_argument(
-        "--keep", help="inject only the scheduled faults with these comma-separated numbers"
+        "--keep",
+        help="inject only these faults of the seed's schedule, given as comma-separated fault "
+        "numbers (--story and --shrink print the numbers)",
     )
     parser.add_argument(
         "--shrink",
         action="store_true",
-        help="reduce a failing seed to the faults that it needs to fail",
+        help="rerun a failing seed with fewer faults, and print a reduced set of faults that "
+        "still causes a failure",
     )
 
 
