@@ -154,6 +154,7 @@ def test_consume_commits_and_leaves_the_group_on_a_signal(
     assert [(row["offset"], row["lag"]) for row in described["offsets"]] == [(2, 0)]
 
 
+@pytest.mark.slow
 def test_group_offsets_are_committed_reset_and_deleted(tools: Tools) -> None:
     topic, group = "cli-reset", "cli-reset-group"
     tools.run("topics", "create", topic, "-P", "1")
@@ -196,6 +197,7 @@ def test_offsets_of_an_active_group_cannot_be_reset(tools: Tools) -> None:
 # --- topics, configs, the cluster
 
 
+@pytest.mark.slow
 def test_topic_is_created_altered_truncated_and_deleted(tools: Tools) -> None:
     create = ("topics", "create", "cli-life", "-P", "2", "-c", "retention.ms=60000")
     assert tools.json(*create)["partitions"] == 2
@@ -263,6 +265,7 @@ def test_unreachable_broker_gives_a_one_line_error(tools: Tools) -> None:
 # --- storage, and what is on disk
 
 
+@pytest.mark.slow
 def test_formatted_node_starts_and_its_logs_can_be_dumped(tmp_path: Path) -> None:
     broker = RunningBroker(tmp_path)
     broker.format()

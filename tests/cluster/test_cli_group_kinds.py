@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from harness.cluster import RunningCluster
 from harness.commands import Commands
 
@@ -21,6 +22,7 @@ SETTINGS = {
 }
 
 
+@pytest.mark.slow
 def test_share_and_streams_groups_can_be_managed(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, 1, SETTINGS) as cluster:
         cli = Commands(cluster.bootstrap)

@@ -12,6 +12,7 @@ from long_runs.cluster_kills.verdict import Ledger, Verdict
 COUNT = 1000
 
 
+@pytest.mark.slow
 def test_no_record_is_lost_when_nodes_are_killed(tmp_path: Path) -> None:
     """This is the short version of `make cluster-kills`."""
     said: list[str] = []

@@ -6,6 +6,7 @@ from base64 import urlsafe_b64decode
 from pathlib import Path
 from uuid import UUID
 
+import pytest
 from harness.cluster import RunningCluster
 from harness.cluster_node import Node
 
@@ -42,6 +43,7 @@ def first_offset(node: Node) -> int:
     return min((int(path.stem) for path in segments), default=-1)
 
 
+@pytest.mark.slow
 def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
     # These settings delete the log as soon as a snapshot covers it, and send snapshots in many
     # chunks.
@@ -76,6 +78,7 @@ def test_lagging_and_new_nodes_catch_up_from_a_snapshot(tmp_path: Path) -> None:
             assert len(topic.partitions) == 300
 
 
+@pytest.mark.slow
 def test_static_quorum_is_upgraded_to_a_dynamic_quorum(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1) as cluster:
         update = FeatureUpdateKey(feature="kraft.version", max_version_level=1, upgrade_type=1)

@@ -4,6 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import confluent_kafka
+import pytest
 from harness import group_queries
 from harness.client_process import wait_for_clients
 from harness.cluster import RunningCluster
@@ -50,6 +51,7 @@ def read_and_commit(cluster: RunningCluster, members: list[Member], total: int) 
         assert sum(group_queries.committed(peer, "g", "t", PARTITIONS).values()) == total
 
 
+@pytest.mark.slow
 def test_members_keep_their_partitions_when_the_coordinator_is_killed(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, settings=SETTINGS) as cluster, ExitStack() as stack:
         cluster.create_topic("t", PARTITIONS)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager, closing
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness.broker import Software, target
 from harness.cluster import RunningCluster
@@ -46,6 +47,7 @@ def committed(cluster: RunningCluster) -> Sequence[int]:
     return [committed_by(cluster, group) for group in GROUPS]
 
 
+@pytest.mark.slow
 def test_offsets_are_found_while_three_nodes_restart_one_by_one(tmp_path: Path) -> None:
     """Apache Kafka lets the offsets topic grow, and then loses the offsets in the restarts."""
     with RunningCluster(tmp_path, settings={"offsets.topic.num.partitions": "4"}) as cluster:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import pytest
 from harness.cluster import RunningCluster
 from harness.commands import Commands
 
@@ -474,6 +475,7 @@ TASKS = (
 )
 
 
+@pytest.mark.slow
 def test_the_daily_tasks(tmp_path: Path) -> None:
     with RunningCluster(tmp_path, first_id=1, dynamic=True, settings=SETTINGS) as cluster:
         operator = Operator(cluster, tmp_path)

@@ -97,6 +97,7 @@ def members(
     made.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("library", [*PYTHON_LIBRARIES, CONSUMER_PROTOCOL])
 def test_partitions_are_reassigned_when_members_leave_or_die(members: Members) -> None:
     first, third = members.start(), members.start()
@@ -146,6 +147,7 @@ def test_static_member_returns_without_a_rebalance_with_kip_848(members: Members
     assert stays.changes_count == told
 
 
+@pytest.mark.slow
 @each_library
 def test_commits_survive_the_death_of_broker_and_member(library: str, tmp_path: Path) -> None:
     client = next(each for each in PYTHON_CLIENTS if each.name == library)

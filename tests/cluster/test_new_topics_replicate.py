@@ -3,6 +3,7 @@
 import time
 from pathlib import Path
 
+import pytest
 from harness.cluster import RunningCluster
 
 from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -10,6 +11,7 @@ from minikafka.protocol.messages.create_topics import CreatableTopic, CreateTopi
 LAG_MAX_S = 2.0
 
 
+@pytest.mark.slow
 def test_followers_that_fetch_before_the_leader_knows_stay_in_sync(tmp_path: Path) -> None:
     """Such a fetch waits at the leader, and its session names the partitions only once."""
     settings = {"replica.lag.time.max.ms": str(int(LAG_MAX_S * 1000))}

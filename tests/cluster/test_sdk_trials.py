@@ -21,6 +21,7 @@ def test_every_public_awaitable_has_a_trial() -> None:
     assert covered() == public_awaitables()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("failure", "moment"),
     [

@@ -154,6 +154,7 @@ async def test_the_users_command(secured: Secured, tmp_path: Path) -> None:
     assert "password is empty" in secured.run("users set eve", code=2)
 
 
+@pytest.mark.slow
 def test_the_acls_command(secured: Secured) -> None:
     roles = "--allow-principal User:fay --producer --consumer --topic cli-t --group cli-g"
     added = secured.run(f"acls --add {roles}")

@@ -3,6 +3,7 @@
 import time
 from pathlib import Path
 
+import pytest
 from harness.cluster import RunningCluster
 from harness.cluster_client import wait_for_partitions
 from harness.peer import Topic, batch_of
@@ -25,6 +26,7 @@ CHUNKS = 12
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
 
 
+@pytest.mark.slow
 def test_a_reassignment_is_throttled(tmp_path: Path) -> None:
     settings = {"replica.fetch.max.bytes": str(CHUNK)}
     with RunningCluster(tmp_path, settings=settings, first_id=1) as cluster:

@@ -159,6 +159,7 @@ def test_open_transaction_survives_a_broker_restart(own_broker: RunningBroker) -
     assert read(own_broker, topic) == [b"before", b"after"]
 
 
+@pytest.mark.slow
 def test_producers_survive_changes_of_the_transaction_version(
     own_broker: RunningBroker,
 ) -> None:
@@ -187,6 +188,7 @@ def test_producers_survive_changes_of_the_transaction_version(
     assert read(own_broker, topic) == expected
 
 
+@pytest.mark.slow
 def test_feature_levels_survive_a_restart_and_upgrades_are_suggested(
     own_broker: RunningBroker,
 ) -> None:

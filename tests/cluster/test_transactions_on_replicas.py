@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
 from confluent_kafka import Consumer, Producer
 from harness.cluster import RunningCluster
 from harness.peer import Topic
@@ -40,6 +41,7 @@ def read_committed(cluster: RunningCluster, count: int) -> list[str]:
         consumer.close()
 
 
+@pytest.mark.slow
 def test_open_transaction_survives_the_loss_of_its_leader(tmp_path: Path) -> None:
     with RunningCluster(tmp_path) as cluster:
         cluster.create_topic("orders")

@@ -57,6 +57,7 @@ def rss(broker: RunningBroker) -> int:
     return seen[-1] << 10
 
 
+@pytest.mark.slow
 def test_five_thousand_bad_requests(tmp_path: Path) -> None:
     with RunningBroker(tmp_path) as broker:
         trial = Trial(broker, SEED)
@@ -68,6 +69,7 @@ def test_five_thousand_bad_requests(tmp_path: Path) -> None:
         assert len(trial.fuzzer.errors) > 20
 
 
+@pytest.mark.slow
 def test_a_thousand_bad_frames_before_and_during_logins(tmp_path: Path) -> None:
     sasl_port = free_port()
     with broker_with_sasl(tmp_path, sasl_port) as broker:

@@ -93,6 +93,7 @@ def test_stored_values_are_displayed_with_their_labels() -> None:
     assert "assigned partitions [0, 1]" in tables[1].distinct("message")
 
 
+@pytest.mark.slow
 def test_the_html_page_is_self_contained(tmp_path: Path) -> None:
     pytest.importorskip("matplotlib")
     keys = STORED["null-keys"]

@@ -38,6 +38,7 @@ async def test_a_planted_bug_is_found_by_flipped_bits(name: str) -> None:
     assert bad
 
 
+@pytest.mark.slow
 async def test_flipped_bits_are_detected_or_harmless() -> None:
     counts, bad = await run(3, 600)
     assert bad == []

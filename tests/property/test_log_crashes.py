@@ -13,6 +13,7 @@ from long_runs.crashes.scenarios import STEPS, scenario
 from long_runs.crashes.trial import every_crash
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("every_append", [True, False], ids=["fsync", "page cache"])
 async def test_a_crash_at_every_file_operation(every_append: bool) -> None:
     cases = 0

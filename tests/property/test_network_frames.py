@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Coroutine
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from unit.network.rig import PRODUCE, framed
@@ -41,6 +42,7 @@ def close(server: Server, wires: list[Wire]) -> None:
     assert not server.memory.is_short
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     sizes=st.lists(SIZES, min_size=1, max_size=12),

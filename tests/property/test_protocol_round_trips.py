@@ -113,6 +113,7 @@ def survives(message: Message, version: int) -> None:
     assert encode(rebuilt, version) == data
 
 
+@pytest.mark.slow
 @settings(max_examples=12, suppress_health_check=list(HealthCheck))
 @given(st.integers(0, 1 << 32))
 def test_every_class_in_every_version(seed: int) -> None:
@@ -123,6 +124,7 @@ def test_every_class_in_every_version(seed: int) -> None:
         survives(message, version)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, suppress_health_check=list(HealthCheck))
 @given(st.data())
 def test_drawn_messages(data: st.DataObject) -> None:

@@ -16,6 +16,7 @@ def test_random_faults(seed: int) -> None:
     assert batch_count(cluster) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30))
 def test_random_faults_while_voters_change(seed: int) -> None:
     cluster = storm_with_changes(seed)
@@ -23,6 +24,7 @@ def test_random_faults_while_voters_change(seed: int) -> None:
     assert batch_count(cluster) > 0
 
 
+@pytest.mark.slow
 def test_random_faults_during_an_upgrade_to_a_dynamic_quorum() -> None:
     upgraded = 0
     for seed in range(30):

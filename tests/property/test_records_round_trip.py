@@ -55,6 +55,7 @@ def test_round_trip(fields: list, codec: Codec, base_offset: int, transactional:
     ]
 
 
+@pytest.mark.slow
 @given(FIELDS, CODECS, RULES)
 @settings(max_examples=300)
 def test_a_validated_batch_holds_the_same_records(
@@ -104,6 +105,7 @@ def mangled(draw: st.DrawFn) -> bytes:
     return bytes(data)
 
 
+@pytest.mark.slow
 @given(mangled(), RULES, st.integers(3, 13))
 @settings(max_examples=500)
 def test_corrupted_batches_raise_only_kafka_errors(

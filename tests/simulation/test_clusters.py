@@ -42,6 +42,7 @@ def run(topology: str, seed: int) -> ClusterOutcome:
     return run_cluster(seed, topology=None if topology == "any" else topology, light=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     outcome = run("any", seed)
@@ -49,6 +50,7 @@ def test_smoke_seeds_violate_no_guarantee(seed: int) -> None:
     assert outcome.acknowledged > 0
 
 
+@pytest.mark.slow
 def test_seeds_reach_all_common_branches() -> None:
     """Passing seeds prove little unless difficult situations occur in them."""
     missing = set(BRANCHES) - RARE
@@ -60,6 +62,7 @@ def test_seeds_reach_all_common_branches() -> None:
     assert missing == set()
 
 
+@pytest.mark.slow
 def test_seed_is_reproducible_in_another_process() -> None:
     """The digest covers every event of the trace."""
     output = output_of_subprocess(["--nodes", "3", "--seed", "18", "--light"])

@@ -27,6 +27,7 @@ def test_smoke_seeds_violate_no_guarantee(nodes: str, seed: int) -> None:
     assert run(nodes, seed).acknowledged > 0
 
 
+@pytest.mark.slow
 def test_seeds_reach_all_branches() -> None:
     """Any change of timing changes what each seed does, so the test runs more seeds if needed."""
     missing = set(BRANCHES)

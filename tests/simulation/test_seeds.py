@@ -43,6 +43,7 @@ def test_no_record_is_at_risk_without_faults() -> None:
         assert (outcome.violations, outcome.lost, outcome.injected) == ([], 0, {})
 
 
+@pytest.mark.slow
 def test_storage_faults_neither_lose_nor_restore_records() -> None:
     injected: set[str] = set()
     for seed in range(8):

@@ -27,6 +27,7 @@ def test_smoke_seeds_violate_no_guarantee(nodes: str, seed: int) -> None:
     assert run(nodes, seed).acknowledged > 0
 
 
+@pytest.mark.slow
 def test_seeds_reach_all_branches() -> None:
     """Any change of timing changes what each seed does, so the test runs more seeds if needed."""
     missing = set(BRANCHES)
@@ -37,6 +38,7 @@ def test_seeds_reach_all_branches() -> None:
     assert missing == set()
 
 
+@pytest.mark.slow
 def test_seed_is_reproducible_in_another_process() -> None:
     output = output_of_subprocess(["--workload", "transactions", "--nodes", "3", "--seed", "16"])
     assert f"ok, digest {run('3', 16).digest:08x}" in output

@@ -167,6 +167,7 @@ async def keep_writing(producer: Producer, topic: str) -> None:
             await asyncio.sleep(0.2)
 
 
+@pytest.mark.slow
 async def test_stalled_groups_are_reported_and_a_healthy_group_is_not(
     broker: RunningBroker, admin: Admin
 ) -> None:
@@ -210,6 +211,7 @@ async def test_stalled_groups_are_reported_and_a_healthy_group_is_not(
     assert "idle" in found(report, "no-members").subjects
 
 
+@pytest.mark.slow
 async def test_stalled_share_group_and_unready_streams_group_are_reported(
     broker: RunningBroker, admin: Admin
 ) -> None:

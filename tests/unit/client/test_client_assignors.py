@@ -74,6 +74,7 @@ def test_cooperative_moves_in_two_steps() -> None:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ASSIGNORS)
 @given(data=st.data())
 def test_each_partition_goes_to_at_most_one_subscriber(name: str, data: st.DataObject) -> None:

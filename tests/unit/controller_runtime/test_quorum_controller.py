@@ -163,6 +163,7 @@ async def test_restart_bumps_the_leader_epoch_twice(make_node: Any) -> None:
     assert partition.leader_recovery_state == 0
 
 
+@pytest.mark.slow
 async def test_restart_with_many_partitions_elects_all_leaders(
     make_node: Any,
 ) -> None:

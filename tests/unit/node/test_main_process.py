@@ -90,6 +90,7 @@ def test_a_wrong_environment_variable_is_named_by_its_key() -> None:
     assert "num.partitions" in done.stderr
 
 
+@pytest.mark.slow
 def test_python_without_assertions_is_refused() -> None:
     done = run("--dev", python=("-O",))
     assert done.returncode == 2

@@ -98,6 +98,7 @@ def test_broker_under_nohup_survives_closed_stderr_and_raises_its_file_limit(
         assert process.wait(TIMEOUT_S) == 0
 
 
+@pytest.mark.slow
 def test_idle_connections_and_many_segments_under_a_hard_limit(tmp_path: Path) -> None:
     with broker(tmp_path, shell="ulimit -n 256") as (process, port), ExitStack() as stack:
         peer = stack.enter_context(Peer("127.0.0.1", port, TIMEOUT_S))

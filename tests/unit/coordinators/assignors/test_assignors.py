@@ -100,6 +100,7 @@ def groups(draw: st.DrawFn) -> tuple[list[Subscriber], dict[UUID, SubscribedTopi
     return group, topics
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("assign", [by_range.assign, uniform.assign], ids=["range", "uniform"])
 @given(groups())
 def test_every_subscribed_partition_has_exactly_one_subscribed_owner(assign, drawn) -> None:
@@ -116,6 +117,7 @@ def test_every_subscribed_partition_has_exactly_one_subscribed_owner(assign, dra
     assert assign(group[::-1], topics) == found
 
 
+@pytest.mark.slow
 @given(groups())
 def test_uniform_is_balanced_and_stable(drawn) -> None:
     group, topics = drawn

@@ -226,6 +226,7 @@ async def test_node_verifies_the_host_name_of_its_peer(
     assert caplog.text.count("IP address mismatch") == is_checked
 
 
+@pytest.mark.slow
 @on_both_loops
 def test_burst_of_handshakes_does_not_block_other_clients(loop_name: str) -> None:
     async def main() -> None:
