@@ -216,7 +216,10 @@ def _withhold_moving(members: Members, found: Assignment) -> Assignment:
 
 
 def _balance(members: Members, found: Assignment) -> None:
-    """Move partitions one at a time to members that have at least two fewer than their owner."""
+    """Even out an assignment by moving one partition at a time.
+
+    A partition moves to a member that has at least two partitions fewer than the current owner.
+    """
     moved = True
     while moved:
         moved = False
@@ -238,7 +241,11 @@ def _balance(members: Members, found: Assignment) -> None:
 
 
 def _in_order(members: Members) -> list[str]:
-    """Sort member ids by instance id first, so static members keep their order on restart."""
+    """Sort member ids, with static members first in the order of their instance ids.
+
+    A static member keeps its instance id when it restarts, so it also keeps its position in this
+    order.
+    """
     return sorted(members, key=lambda each: (members[each].instance_id or "\uffff", each))
 
 

@@ -13,7 +13,7 @@ _GENERATORS: Final = (GeneratorType, AsyncGeneratorType)
 
 
 class NeverRuns(ConfigError):
-    """A handler or hook is a generator function, so calling it would not run its body."""
+    """Raised if a handler or hook is a generator function, whose body a call would not run."""
 
     def __init__(self, function: object) -> None:
         name = getattr(function, "__qualname__", function)

@@ -26,14 +26,17 @@ _MOVED: Final = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
 
 class CoordinatorType(IntEnum):
-    """The key type of FindCoordinator."""
+    """The kind of coordinator that a FindCoordinator request looks for: group or transaction."""
 
     GROUP = 0
     TRANSACTION = 1
 
 
 class Coordinator:
-    """The coordinator of one group or transactional id, found on first use and after it moves."""
+    """The broker that coordinates one group or transactional id.
+
+    The client looks the broker up on first use, and again after the coordinator has moved.
+    """
 
     def __init__(self, cluster: Cluster, key: str, key_type: CoordinatorType) -> None:
         self._cluster = cluster

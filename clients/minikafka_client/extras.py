@@ -8,7 +8,10 @@ from minikafka.extras import install_hint
 
 @contextmanager
 def requires_extra(extra: str) -> Iterator[None]:
-    """Re-raise a ModuleNotFoundError from the block with the command that installs `extra`."""
+    """Add an installation hint to a ModuleNotFoundError that is raised in the `with` block.
+
+    The hint is the command that installs the optional dependency group `extra`.
+    """
     try:
         yield
     except ModuleNotFoundError as error:

@@ -34,7 +34,7 @@ class TopicPartition(NamedTuple):
 
 
 def by_topic(partitions: Iterable[tuple[T, int]]) -> dict[T, list[int]]:
-    """Group partition numbers by topic name or topic id, as requests list them."""
+    """Group partition numbers by topic name or topic id, which is the form that requests use."""
     topics: dict[T, list[int]] = {}
     for topic, partition in partitions:
         topics.setdefault(topic, []).append(partition)

@@ -80,7 +80,7 @@ class GroupCoordinator(Coordinator):
 
     @property
     def member(self) -> GroupMetadata:
-        """The identity with which offsets are committed."""
+        """The group member's identity, which is sent with each offset commit."""
         return GroupMetadata(self.group_id, self.generation, self.member_id, self.instance_id)
 
     @property

@@ -24,8 +24,8 @@ EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
 _AT_MOST: Final = 8
 _SINCE: Final = {MAX_TIMESTAMP: (7, "MAX_TIMESTAMP"), -4: (8, "the earliest local offset")}
-"""The API version that each special timestamp needs. Earlier versions would treat the value as a
-time and return the first record.
+"""The minimum ListOffsets version for each special timestamp value. In an earlier version, the
+broker would treat the value as an ordinary time and return the first record.
 """
 
 
@@ -113,9 +113,10 @@ async def ask_leaders(
     deadline: float,
     isolation_level: int,
 ) -> None:
-    """Query each leader once, add the offsets to `found`, and then raise the worst failure.
+    """Send one ListOffsets request to each leader, and add the resulting offsets to `found`.
 
-    The failure is a BrokerError, NotConnected or Timeout.
+    If any lookups failed, then raise one of the errors, preferring an error that is not retriable.
+    The error is a BrokerError, NotConnected or Timeout.
     """
     failures: list[ClientError] = []
     by_leader: dict[int, dict[str, list[ListOffsetsPartition]]] = {}
@@ -171,9 +172,10 @@ def _request(
 
 
 def _idle_connection(cluster: Cluster, node_id: int) -> int:
-    """Return the key of the less busy of the two connections to a broker.
+    """Return the key of the less busy connection to a broker: the main or the coordinator one.
 
-    A broker responds in order, so the lookup should not queue behind a long poll.
+    A broker responds in order, so an offset lookup should not queue behind a Fetch request that is
+    waiting for records.
     """
 
     def load(key: int) -> tuple[float, int]:

@@ -1,4 +1,4 @@
-"""Extracts only the values of a record batch, at a third of the cost of whole records (ADR 27).
+"""Decodes only the values of a batch, in a third of the time that whole records take (ADR 27).
 
 A record consists of its length, attributes, timestamp delta, offset delta, key length, key, value
 length, value and headers. Lengths and deltas are zigzag varints. This module reports no errors. An
@@ -10,7 +10,10 @@ from minikafka.records.varint import MalformedRecordError, read_varint
 
 
 def decode_values(body: bytes, count: int) -> list[bytes | None] | None:
-    """Return the values of the `count` records in a decompressed body, or None if malformed."""
+    """Return the values of the `count` records in the decompressed body of a record batch.
+
+    Return None if the body is malformed.
+    """
     values: list[bytes | None] = []
     short, low, high = ONE_BYTE, FIRST_BYTE, SECOND_BYTE
     at = 0

@@ -309,7 +309,11 @@ def _highest_common_version(
 
 
 def _headers_for(client_id: bytes, api_key: int, version: int) -> tuple[bytes, int]:
-    """Return the request header bytes after the correlation id, and the response header size."""
+    """Return the header data for requests of one API version and for their responses.
+
+    The result is the part of the request header that follows the correlation id, and the size of
+    the response header.
+    """
     tail = client_id
     if version >= first_flexible(api_key):
         tail += b"\x00"

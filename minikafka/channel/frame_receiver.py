@@ -18,7 +18,9 @@ _PREFIX_BYTES: Final = 4
 _SCRATCH_BYTES: Final = 64 * 1024
 _TLS_ALERT: Final = 0x1503  # The record type and the major version of a TLS alert.
 FRAME_MAX_BYTES: Final = 1 << 30
-"""The size limit of a response. A larger size is treated as a sign of another protocol."""
+"""The maximum size of a response. If a frame announces a larger size, the peer is assumed not to
+speak the Kafka protocol.
+"""
 
 
 class UnexpectedTls(MalformedMessage):

@@ -17,10 +17,10 @@ _SASL_APIS: Final = frozenset({ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE})
 class SaslChannel(Channel):
     """A channel that holds requests back while its SASL session is renewed.
 
-    The first request after the renewal is due calls `on_session_end`. From then until
-    `begin_session`, only SASL requests are sent, and the other requests wait in order.
-    `on_session_end` receives the seconds that earlier requests may still take, because the broker
-    answers those first.
+    Once the session is due for renewal, the next request triggers a call of `on_session_end`. From
+    then until `begin_session` is called, only SASL requests are sent, and the other requests wait
+    in order. `on_session_end` receives the number of seconds that the requests in flight may still
+    take, because the broker answers those requests first.
     """
 
     def __init__(self, address: tuple[str, int], client_id: str | None) -> None:

@@ -16,8 +16,8 @@ from minikafka.runtime.entropy import new_nonce
 Exchange: TypeAlias = Generator[bytes, bytes, None]
 
 _ITERATIONS: Final = range(MIN_ITERATIONS, 65_537)
-"""The accepted SCRAM iteration counts. Fewer would weaken the password, and more would block the
-event loop. Kafka allows up to 16,384.
+"""The range of SCRAM iteration counts that the client accepts from a broker. Fewer iterations would
+make the password easier to guess, and more would block the event loop. Kafka allows up to 16,384.
 """
 
 

@@ -107,6 +107,9 @@ class AdminCalls:
 
 
 def check(code: int, where: str, message: str | None = None) -> None:
-    """Raise BrokerError unless `code` is `NONE`. `where` names the affected resource."""
+    """Raise BrokerError unless the error code `code` is `NONE`.
+
+    `where` names the affected resource, such as a topic, in the error message.
+    """
     if code:
         raise BrokerError(code, where, message)

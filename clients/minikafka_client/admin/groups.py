@@ -193,7 +193,10 @@ class GroupAdmin(AdminCalls):
     async def _describe_consumer_group(
         self, group_id: str, timeout_ms: float | None
     ) -> GroupDescription | None:
-        """Describe a KIP-848 group. Return None if the group or the protocol does not exist."""
+        """Describe a group that uses the consumer protocol (KIP-848).
+
+        Return None if there is no such group, or if the broker does not support that protocol.
+        """
         try:
             answer = await self._ask_coordinator(
                 group_id,

@@ -1,4 +1,7 @@
-"""The admin client's method for reading raw batches, including markers and aborted records."""
+"""The admin client's method for reading raw record batches.
+
+The batches include transaction markers and the records of aborted transactions.
+"""
 
 from typing import Final, Literal, NamedTuple
 

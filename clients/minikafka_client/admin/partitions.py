@@ -204,7 +204,7 @@ class PartitionAdmin(AdminCalls):
         *,
         timeout_ms: float | None = None,
     ) -> None:
-        """Start or cancel moving partitions to other brokers (KIP-455).
+        """Start moving partitions to other brokers, or cancel such moves (KIP-455).
 
         A move has finished when `list_partition_reassignments` no longer lists the partition.
 
@@ -253,7 +253,7 @@ class PartitionAdmin(AdminCalls):
                 `api_timeout_ms`.
 
         Returns:
-            The reassignment in progress for each such partition.
+            The reassignment in progress, by partition.
 
         Raises:
             BrokerError: The broker rejected the request.

@@ -221,7 +221,7 @@ class ShareGroupAdmin(AdminCalls):
     async def delete_share_group_offsets(
         self, group_id: str, topics: Iterable[str], *, timeout_ms: float | None = None
     ) -> None:
-        """Delete the offsets that a share group without members has for some topics.
+        """Delete a share group's offsets for some topics. The group must have no members.
 
         Args:
             group_id: The id of the group.

@@ -21,7 +21,9 @@ from minikafka_client.observability.metrics import Metrics
 R = TypeVar("R", bound=Message)
 
 _STALLED_AFTER_S: Final = 0.7
-"""The time after which a response is overdue. It exceeds the default wait of a fetch."""
+"""The number of seconds after which a response counts as overdue. This is longer than the time for
+which a broker holds a Fetch request by default.
+"""
 _LOOKUPS: Final = frozenset({ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
 _LONG_POLLS: Final = frozenset(
     {ApiKey.FETCH, ApiKey.SHARE_FETCH, ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP}
@@ -40,9 +42,9 @@ class Traffic:
 
 
 _KEEPALIVE: Final = {"TCP_KEEPIDLE": 60, "TCP_KEEPALIVE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
-"""The seconds before the first probe (`TCP_KEEPALIVE` on macOS), the seconds between probes, and
-the number of probes. Operating systems wait two hours by default, but load balancers drop an idle
-connection after about four minutes.
+"""The TCP keepalive settings: the idle seconds before the first probe (`TCP_KEEPALIVE` on macOS),
+the seconds between probes, and the number of probes. Operating systems wait two hours by default,
+but load balancers drop an idle connection after about four minutes.
 """
 _TIMER_SLACK_S: Final = 0.002
 
@@ -60,9 +62,10 @@ def _enable_keepalive(transport: asyncio.BaseTransport) -> None:
 
 
 class IdleTimer:
-    """Detects that a connection is idle.
+    """A timer that detects when a connection is idle.
 
-    The owner sets `used_at` to the loop time on every use, which is cheaper than resetting a timer.
+    The connection sets `used_at` to the event loop time whenever it is used, which is cheaper than
+    restarting the timer.
     """
 
     def __init__(self) -> None:
@@ -85,8 +88,10 @@ class IdleTimer:
 
 
 class Throttle:
-    """The throttling of one connection. `until` is the loop time at which it ends, or 0 if
-    inactive.
+    """Tracks how long a broker throttles one connection because of a quota.
+
+    `until` is the event loop time at which the throttling ends, or 0 if the connection is not
+    throttled.
     """
 
     def __init__(self) -> None:
@@ -96,7 +101,10 @@ class Throttle:
         self._ended = asyncio.Event()
 
     def extend(self, throttle_time_ms: int) -> float:
-        """Throttle for at least `throttle_time_ms` from now, and return the added seconds."""
+        """Throttle the connection for at least `throttle_time_ms` from now.
+
+        Return the number of seconds by which this call has extended the throttling.
+        """
         now = self._loop.time()
         added_s = now + throttle_time_ms / 1000 - max(now, self.until)
         if added_s <= 0:
@@ -140,7 +148,10 @@ class ClientChannel(SaslChannel):
 
     @property
     def awaits_only_lookups(self) -> bool:
-        """Whether all requests in flight are lookups that any other broker could answer."""
+        """Whether all requests in flight are Metadata or FindCoordinator requests.
+
+        Any other broker could answer such requests too.
+        """
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
 
     def configure_idle_handling(self, max_idle_s: float, *, keepalive: bool) -> None:

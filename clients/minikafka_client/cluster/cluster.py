@@ -170,13 +170,17 @@ class Cluster:
         return left
 
     def backoff(self) -> Backoff:
-        """Return a new backoff for the retries of one call."""
+        """Return a new `Backoff`, which computes the delays between the retries of one call."""
         return Backoff(self.random, self.config.retry_backoff_ms, self.config.retry_backoff_max_ms)
 
     async def pause(
         self, backoff: Backoff, deadline: float, cause: BaseException | None = None
     ) -> None:
-        """Sleep before a retry. Raise Timeout, chained to `cause`, if the deadline comes first."""
+        """Sleep before a request is retried.
+
+        If the deadline comes before the retry, raise a Timeout that is chained to the error
+        `cause`.
+        """
         if self.closed:
             raise Closed("the client is closed")
         delay, left = backoff.next_delay_s(), deadline - self._loop.time()
@@ -192,8 +196,9 @@ class Cluster:
     ) -> T:
         """Call `attempt` until it succeeds or raises an error that is not retriable.
 
-        At the deadline, raise a Timeout that names the last error. The error of an attempt that the
-        deadline itself interrupted is used only if there is no earlier error.
+        At the deadline, raise a Timeout that names the error of the last failed attempt. If the
+        deadline interrupted that attempt, the Timeout names the error of the previous attempt
+        instead, provided that there was one.
         """
         backoff = backoff or self.backoff()
         reason: ClientError | None = None
@@ -268,7 +273,10 @@ class Cluster:
         self._updater.watch(Watcher(topics, on_change))
 
     def refresh_soon(self) -> None:
-        """Schedule a background refresh of the watched topics. Rapid calls share one refresh."""
+        """Schedule a background refresh of the metadata of the watched topics.
+
+        Calls in quick succession cause only one refresh.
+        """
         self._updater.refresh_soon()
 
     @property

@@ -25,13 +25,15 @@ from minikafka_client.errors import AuthenticationError, ClientError, NotConnect
 from minikafka_client.observability.metrics import Metrics
 
 COORDINATOR: Final = -1_000
-"""The key `COORDINATOR - node_id` selects a second connection to a broker, which is used for
-coordinator requests.
+"""The base of the keys of coordinator connections. The key `COORDINATOR - node_id` selects a second
+connection to broker `node_id`, which is used for requests to a coordinator.
 """
 _ANY: Final = -1
 """The key of a connection to an arbitrary broker, which can be opened without metadata."""
 _HEAD_START_S: Final = 0.5
-"""How long the client waits for one address before it also tries the next."""
+"""How long the client waits for a connection to one address before it also tries the next
+address.
+"""
 
 
 class Connections:
@@ -137,9 +139,11 @@ class Connections:
         return sorted(usable, key=lambda channel: (channel.throttle.until, channel.in_flight))
 
     def _least_loaded(self) -> ClientChannel | None:
-        """Return an idle channel, else the spare channel to any broker, else None.
+        """Return a channel for a request that any broker can serve, or None if none is suitable.
 
-        A broker responds in order, so a request should not queue behind a Fetch or Produce request.
+        An idle channel is preferred. The second choice is the extra channel that the client opens
+        for such requests. A broker responds in order, so the request should not queue behind a
+        Fetch or Produce request.
         """
         usable = self._by_load()
         if usable and not (usable[0].in_flight or usable[0].throttle.until):
@@ -184,9 +188,10 @@ class Connections:
         return winner.result()
 
     async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:
-        """Connect to one candidate address, and keep the channel if it is the first to open.
+        """Connect to one of several addresses that are tried concurrently.
 
-        Slower attempts are not cancelled, so that the log reports their addresses accurately.
+        The channel is kept if it is the first to open. Slower attempts are not cancelled, so that
+        the log reports accurately whether their addresses are reachable.
         """
         channel = await self._dial(address)
         if winner.done():
@@ -218,7 +223,7 @@ class Connections:
     def _stalled(self, label: str, channel: ClientChannel) -> None:
         """Probe a broker whose response is overdue, and refresh the metadata if the broker is down.
 
-        This finds new leaders without waiting for the request timeout.
+        The client thus finds the new partition leaders without waiting for the request timeout.
         """
         self._dialer.probe_soon(channel.address, label)
         if self.reachability.is_down(channel.address) and len(self._nodes) > 1:

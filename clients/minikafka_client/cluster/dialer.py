@@ -26,7 +26,9 @@ logger = logging.getLogger("minikafka_client")
 SOFTWARE: Final = ("minikafka-client", __version__)
 _PROBE_INTERVAL_S: Final = 10.0
 _MIN_SHARE_S: Final = 2.0
-"""The time that each of a host's first IP addresses gets, enough for a TLS handshake."""
+"""The minimum time that the client allows for connecting to one of a host's IP addresses before it
+tries the next, provided that twice this time remains. It is long enough for a TLS handshake.
+"""
 
 
 class Dialer:

@@ -15,7 +15,7 @@ logger = logging.getLogger("minikafka_client")
 
 
 class Lifetime:
-    """A client's task scope and its closed flag.
+    """Holds a client's background tasks, and records whether the client has been closed.
 
     Background tasks serve all callers, so they do not inherit any caller's context variables.
     """

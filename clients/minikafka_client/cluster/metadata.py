@@ -22,7 +22,9 @@ from minikafka.protocol.messages.metadata import (
 PROPAGATION_S: Final = 1.0
 """The time within which a metadata change reaches all brokers that are online."""
 _ABSENT_REPLICA_S: Final = 30.0
-"""How long a disputed epoch is kept while a replica that might confirm it is offline."""
+"""How long the cache keeps a leader epoch that no broker has confirmed, while a replica that might
+confirm the epoch is offline.
+"""
 _DELETED_TOPICS_KEPT: Final = 1024
 _NO_ID: Final = UUID(int=0)
 
@@ -76,7 +78,8 @@ class TopicInfo(NamedTuple):
 class TopicChange(NamedTuple):
     """A notice that a topic appeared, disappeared, or changed its id, error or partition count.
 
-    A lagging broker can wrongly cause `deleted`. The topic then reappears without `recreated`.
+    A broker with outdated metadata can cause a notice with `deleted` set for a topic that still
+    exists. When the topic reappears, the next notice does not have `recreated` set.
     """
 
     name: str
@@ -162,10 +165,10 @@ class Metadata:
         return [change for change in changes if change is not None]
 
     def deny_epochs(self, answered: Iterable[int], asked_at: float) -> list[tuple[str, int]]:
-        """Drop the disputed epochs that no broker has confirmed, and return their partitions.
+        """Drop the cached leader epochs that are newer than any broker has reported.
 
-        Nothing is dropped unless `answered` includes every broker. The returned partitions take
-        their leader from the next response.
+        Return the affected partitions, which take their leader from the next Metadata response.
+        Nothing is dropped unless every broker is in `answered`.
         """
         responders = set(answered)
         if not responders >= self.nodes.keys():

@@ -17,7 +17,10 @@ Address = tuple[str, int]
 
 
 class _Outage:
-    """An address that has not responded yet. `timer` is None once the warning has been logged."""
+    """The state of a broker address that has not responded to connection attempts yet.
+
+    `timer` schedules a warning about the address, and is None once that warning has been logged.
+    """
 
     __slots__ = ("label", "reason", "timer", "tried_at")
 
@@ -69,7 +72,7 @@ class Reachability:
         return [f"{outage.label}: {outage.reason}" for outage in self._outages.values()]
 
     def close(self) -> None:
-        """Cancel the warnings that have not been logged yet."""
+        """Cancel the scheduled warnings about unreachable addresses."""
         for outage in self._outages.values():
             if outage.timer is not None:
                 outage.timer.cancel()

@@ -29,7 +29,9 @@ from minikafka_client.errors import BrokerError, ClientError, NotConnected
 logger = logging.getLogger("minikafka_client")
 
 _ALL_TOPICS_MAX_AGE_S: Final = 5.0
-"""The refresh interval for pattern subscriptions, which find new topics only by refreshing."""
+"""The interval between metadata refreshes for a consumer that subscribes to a pattern. Such a
+consumer finds new topics only by refreshing the metadata.
+"""
 _PROBLEM_LOGGED_AFTER_S: Final = 1.0
 _RELIABLE_EPOCHS_SINCE: Final = 9
 """The first Metadata version with reliable leader epochs. Brokers before Kafka 2.4 report
@@ -41,7 +43,10 @@ Ask = Callable[[int | None, Request, type[MetadataResponse], float], Awaitable[M
 
 
 class Watcher(NamedTuple):
-    """A subscriber to metadata changes. `topics()` returns topic names, or None for all."""
+    """A subscriber to metadata changes.
+
+    `topics()` returns the names of the topics to watch, or None to watch all topics.
+    """
 
     topics: Callable[[], Iterable[str] | None]
     on_change: Callable[[TopicChange], None]
@@ -93,7 +98,10 @@ class MetadataUpdater:
             self.refresh_soon()
 
     def refresh_soon(self) -> None:
-        """Refresh the brokers and the watched topics in the background, after the retry backoff."""
+        """Schedule a refresh of the metadata of the brokers and of the watched topics.
+
+        The refresh runs in the background after the retry backoff.
+        """
         self._is_due.set()
         self._ensure_running(self._keep_fresh)
 
@@ -198,7 +206,10 @@ class MetadataUpdater:
         return min(age_s, _ALL_TOPICS_MAX_AGE_S) if self._watched() is None else age_s
 
     async def _settle_disputes(self) -> None:
-        """Query every broker about cached leader epochs that are newer than the reported ones."""
+        """Ask every broker for metadata if a cached leader epoch is newer than the reported epoch.
+
+        The responses show whether the cached epoch is wrong or the reporting broker is out of date.
+        """
         metadata = self._metadata
         while metadata.disputed_since:
             await asyncio.sleep(1.05 * PROPAGATION_S)

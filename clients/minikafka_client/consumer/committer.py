@@ -28,11 +28,17 @@ _TOPIC_IS_GONE: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN
 _REBALANCING: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.STALE_MEMBER_EPOCH)
 _NO_MEMBER: Final = (ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
 _UNKNOWN_TOPIC_ATTEMPTS: Final = 3
-"""The coordinator may learn of a new topic slightly later than the topic's leaders do."""
+"""The number of attempts to commit an offset of a topic that the group coordinator does not know.
+The coordinator may learn of a new topic slightly later than the leaders of its partitions do.
+"""
 
 
 class PendingOffset(NamedTuple):
-    """An offset to commit, with the version and topic id of its partition when it was chosen."""
+    """An offset that is waiting to be committed.
+
+    It also records the partition's `version` (its seek count) and topic id at the time when the
+    offset was chosen.
+    """
 
     offset: int
     state: PartitionState | None
@@ -42,7 +48,7 @@ class PendingOffset(NamedTuple):
 
     @classmethod
     def of(cls, offset: int, state: PartitionState | None, explicit: bool = False) -> PendingOffset:
-        """Create a pending offset that records the partition's current version and topic id."""
+        """Create a pending offset that records the partition's current seek count and topic id."""
         if state is None:
             return cls(offset, None, 0, None, explicit)
         return cls(offset, state, state.version, state.topic_id, explicit)
@@ -80,7 +86,10 @@ class OffsetCommitter:
     # --- choosing offsets
 
     def explicit(self, offsets: Mapping[TopicPartition, object]) -> PendingOffsets:
-        """Validate the application's offsets. Raise ConfigError for an invalid one."""
+        """Validate the offsets that the application has passed to commit.
+
+        Raise ConfigError if an offset is invalid.
+        """
         pending = {}
         for key, offset in offsets.items():
             topic_partition = as_topic_partition(key)
@@ -91,9 +100,10 @@ class OffsetCommitter:
         return pending
 
     def finished(self, committer: Task | None) -> PendingOffsets:
-        """Return the offset below which all records are finished, for each assigned partition.
+        """Return, for each assigned partition, the offset below which all records are processed.
 
-        The records that the task `committer` is processing count as finished.
+        `committer` is the task that is committing. The records that this task is processing count
+        as processed.
         """
         leases = self._subscriptions.leases
         own = leases.of(committer)
@@ -130,7 +140,7 @@ class OffsetCommitter:
         return pending
 
     def release(self, state: PartitionState) -> None:
-        """Record what later commits need to know about a partition that is being unassigned."""
+        """Save the state of a partition that is being unassigned, for use in later commits."""
         if self._is_member:
             self._once_owned.add(state.topic_partition)
             if state.has_unsent_input:
@@ -156,7 +166,10 @@ class OffsetCommitter:
         return offsets
 
     def _stop_auto_commit(self) -> None:
-        """Turn auto commit off, because it could commit the input of an aborted transaction."""
+        """Turn auto commit off when the application commits its offsets in transactions.
+
+        Auto commit could otherwise commit the offsets of records whose transaction was aborted.
+        """
         if self._interval_ms is not None:
             self._interval_ms = None
             logger.warning(
@@ -181,7 +194,7 @@ class OffsetCommitter:
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
 
     async def auto_commit(self, deadline: float) -> None:
-        """Commit the finished records if auto commit is on.
+        """Commit the offsets of the processed records if auto commit is on.
 
         A transient failure is logged. Any other failure is raised by the application's next read.
         """
@@ -260,7 +273,10 @@ class OffsetCommitter:
     async def _attempt(
         self, pending: PendingOffsets, deadline: float
     ) -> Mapping[TopicPartition, ClientError]:
-        """Send one request, remove the stored offsets from `pending`, and return the errors."""
+        """Send one OffsetCommit request and return its errors.
+
+        The offsets that the coordinator has stored are removed from `pending`.
+        """
         if not pending:
             return {}
         offsets = {topic_partition: _to_send(each) for topic_partition, each in pending.items()}
@@ -306,7 +322,11 @@ class OffsetCommitter:
         return [self._not_owned(refused, "the new owner gets the records again")] if refused else []
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
-        """Discard the offset of a deleted topic. Return the error only for an explicit commit."""
+        """Discard an offset that cannot be committed because its topic was deleted.
+
+        If the application requested the commit explicitly, return a list that contains `error`.
+        Otherwise, log a warning and return an empty list.
+        """
         self._cluster.refresh_soon()
         if dropped.is_explicit:
             return [error]

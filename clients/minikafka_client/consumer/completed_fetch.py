@@ -1,4 +1,7 @@
-"""Buffers fetched batches, skipping markers, aborted records and offsets before the position."""
+"""Adds fetched record batches to a partition's buffer.
+
+Transaction markers, aborted records and records before the consumer's position are skipped.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,10 @@ from minikafka_client.fetched import FetchedBatch
 def buffer_records(
     state: PartitionState, data: PartitionData, *, read_committed: bool, check_crcs: bool
 ) -> int:
-    """Buffer the visible batches, advance the fetch offset, and return the number of records.
+    """Add the fetched batches that the application may read to the partition's buffer.
 
-    Buffering stops at a damaged batch, whose error is stored in `state.error`.
+    Advance the fetch offset, and return the number of records that were added. Buffering stops at a
+    damaged batch, whose error is stored in `state.error`.
     """
     state.end_offset = data.last_stable_offset if read_committed else data.high_watermark
     state.high_watermark = data.high_watermark

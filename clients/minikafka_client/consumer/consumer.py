@@ -212,7 +212,7 @@ class Consumer(Generic[K, V]):
             self._runtime.reader.stop()
 
     async def close(self, timeout_ms: float | None = None) -> None:
-        """Stop all loops, call `on_revoked`, auto-commit, leave the group and disconnect.
+        """Stop iterating, call `on_revoked`, auto-commit, leave the group and disconnect.
 
         A ClientError in these steps is only logged. When a rebalance hook calls this method, it
         returns immediately and the consumer closes in the background.
@@ -373,7 +373,7 @@ class Consumer(Generic[K, V]):
     def seek_to_end(self, *partitions: tuple[str, int]) -> None:
         """Move the position of partitions to the end of the log.
 
-        The end is looked up in the background. Await `position` to be sure that it has been fixed.
+        The end offset is looked up in the background. Await `position` to wait for that lookup.
 
         Args:
             *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
@@ -395,7 +395,7 @@ class Consumer(Generic[K, V]):
         self._open.committer.seek_to_committed()
 
     def pause(self, *partitions: tuple[str, int]) -> None:
-        """Stop returning records of partitions until they are resumed or revoked.
+        """Pause partitions, so that they return no records until they are resumed or revoked.
 
         Args:
             *partitions: Assigned `(topic, partition)` pairs. Defaults to all assigned partitions.
@@ -486,7 +486,7 @@ class Consumer(Generic[K, V]):
         return self._open.committer.coordinator.member
 
     def consumed_offsets(self) -> dict[TopicPartition, OffsetAndEpoch]:
-        """Return the offsets that follow all records returned so far, to commit in a transaction.
+        """Return the offsets that a transaction must commit for the records read so far.
 
         Calling this method turns auto commit off permanently. `Producer.transaction(consumer)`
         calls it for you.
@@ -550,7 +550,7 @@ class Consumer(Generic[K, V]):
     async def end_offsets(
         self, partitions: Iterable[tuple[str, int]], timeout_ms: float | None = None
     ) -> dict[TopicPartition, int]:
-        """Look up the offset after the last record that this consumer may read in partitions.
+        """Look up the end offset of each partition, which follows its last readable record.
 
         Args:
             partitions: The `(topic, partition)` pairs to look up. They need not be assigned.
@@ -613,7 +613,7 @@ class Consumer(Generic[K, V]):
         return sum(lags) if lags else None
 
     def stalls(self) -> dict[TopicPartition, Stall]:
-        """Return the unpaused partitions that deliver no records although they may have some.
+        """Return the partitions from which the consumer is currently unable to return records.
 
         Each partition maps to a `Stall` with the reason. The result is updated once per second.
         This method is thread-safe.

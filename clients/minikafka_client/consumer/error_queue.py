@@ -15,7 +15,7 @@ _PENDING_AT_MOST: Final = 32
 
 
 class ErrorQueue:
-    """The errors that reads must raise.
+    """A queue of background errors, which are raised when the application reads from the consumer.
 
     A recoverable error is raised once. A fatal error is raised by every later read.
     """
@@ -27,7 +27,10 @@ class ErrorQueue:
         self._wake_readers = wake_readers
 
     def report(self, what: str, error: BaseException) -> None:
-        """Log and queue a recoverable error of the operation `what`, unless it is a repeat."""
+        """Log a recoverable error and queue it for the application, unless it is a repeat.
+
+        `what` names the operation that failed.
+        """
         key = repr(error)
         if key in self._pending:
             return

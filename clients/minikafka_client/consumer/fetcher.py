@@ -42,11 +42,13 @@ deleted topic of the same name (KIP-516).
 """
 _DIVERGENCE_SINCE: Final = 12
 _RECHECK_INTERVAL_S: Final = 1.0
-"""How often the fetcher rechecks the leaders. A hanging leader is replaced without any response."""
+"""How often the fetcher rechecks which brokers lead the partitions. When an unresponsive leader is
+replaced, no response arrives that would notify the fetcher.
+"""
 
 
 class _RequestedPartition(NamedTuple):
-    """The version and fetch offset that a partition had when its Fetch request was sent."""
+    """A partition's `version` (its seek count) and fetch offset when a Fetch request was sent."""
 
     state: PartitionState
     version: int
@@ -80,7 +82,7 @@ class Fetcher:
         self._bytes = cluster.metrics.counter("bytes-consumed-total")
 
     async def run(self, scope: Scope) -> None:
-        """Start fetches in `scope` until cancelled."""
+        """Keep sending Fetch requests, each from a task in `scope`, until cancelled."""
         while True:
             now = self._now()
             by_node, wake_at = self._fetchable(now)
@@ -110,9 +112,10 @@ class Fetcher:
     def _start_fetch(
         self, scope: Scope, node_id: int, states: list[PartitionState], now: float
     ) -> float:
-        """Send a fetch for the partitions whose buffers are low, and return when to check again.
+        """Send a Fetch request to one broker for the partitions that have few records buffered.
 
-        Nothing is sent while the broker throttles the client.
+        Return the time at which to check these partitions again. Nothing is sent while the broker
+        throttles the client.
         """
         channel = self._cluster.connected(node_id)
         if channel is not None and channel.throttle.until > now:

@@ -1,4 +1,7 @@
-"""Runs a consumer's group membership, including the fallback to the classic protocol."""
+"""Runs a consumer's group membership.
+
+The member falls back to the classic protocol if the cluster lacks the protocol of KIP-848.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,9 @@ from minikafka_client.group_coordinator import GroupCoordinator
 logger = logging.getLogger(__name__)
 
 _JOIN_SHARE: Final = 0.25
-"""The fraction of its timeout that `close` spends waiting for a running join or `on_assigned`."""
+"""The fraction of the close timeout for which a closing consumer waits if it is still joining its
+group or running the `on_assigned` hook.
+"""
 
 
 class GroupMember:
@@ -98,9 +103,9 @@ class GroupMember:
         return error
 
     async def _end_reconciliation(self, timeout_s: float) -> None:
-        """Stop the rebalance task after giving a running hook or join some time to finish.
+        """Stop the rebalance task, after giving a running hook or JoinGroup request time to finish.
 
-        The final commit needs the generation that the join returns.
+        The consumer's final offset commit needs the generation id from the JoinGroup response.
         """
         self._membership.stop_reconciling()
         if self._subscriptions.assigned:

@@ -30,7 +30,9 @@ from minikafka_client.fetched import TopicPartition, describe
 logger = logging.getLogger(__name__)
 
 _DEFAULT_DRAIN_S: Final = 1.0
-"""The default is short, because a classic group waits for its slowest member."""
+"""How long a rebalance waits by default for records that are still being processed. The time is
+short, because a classic group waits for its slowest member.
+"""
 
 # Each step may use this fraction of the remaining time, which leaves some for later steps.
 DRAIN_SHARE: Final = 0.5
@@ -38,7 +40,10 @@ STEP_SHARE: Final = 0.8
 
 
 class PartitionHandover:
-    """The consumer's RebalanceListener. It tracks which partitions `on_assigned` has accepted."""
+    """The consumer's RebalanceListener, which adds and removes partitions and calls the hooks.
+
+    It tracks the partitions for which the `on_assigned` hook has succeeded.
+    """
 
     def __init__(
         self,
@@ -51,7 +56,7 @@ class PartitionHandover:
     ) -> None:
         self.hooks = HookRunner()
         self.is_giving_up = False
-        """Whether `revoked` or `lost` is running."""
+        """Whether the `revoked` method or the `lost` method is currently running."""
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._topics = topics
@@ -91,7 +96,10 @@ class PartitionHandover:
         self._assign_latency.record(self._cluster.deadline(0) - began)
 
     async def revoked(self, partitions: list[TopicPartition]) -> None:
-        """Wait for unfinished records and give up the partitions, within the rebalance timeout."""
+        """Wait for the records that are being processed, and then give up the revoked partitions.
+
+        Both steps together are limited by the rebalance timeout.
+        """
         began, states = self._cluster.deadline(0), self._states(partitions)
         self.is_giving_up = True
         self._subscriptions.set_held(states, True)
@@ -142,8 +150,10 @@ class PartitionHandover:
         partitions: list[TopicPartition],
         deadline: float,
     ) -> BaseException | None:
-        """Call a hook for the partitions that `on_assigned` accepted, once each, and return its
-        error.
+        """Call the `on_revoked` or `on_lost` hook, and return its exception, if any.
+
+        The hook receives only the partitions for which `on_assigned` has succeeded, and receives
+        each of them once.
         """
         announced = [
             topic_partition for topic_partition in partitions if topic_partition in self._announced

@@ -31,7 +31,7 @@ _TOKEN: Final[ContextVar[object]] = ContextVar("lease_token", default=None)
 
 @dataclass(slots=True, eq=False)
 class Lease:
-    """A task's claim on `count` offsets of `batch`, starting at `offset`.
+    """A record of which offsets a task is processing: `count` offsets of `batch`, from `offset` on.
 
     An `async for` loop reuses one lease for consecutive records of a batch.
     """
@@ -45,17 +45,22 @@ class Lease:
     since: float
     token: object
     interrupted: bool = False
-    """Whether the loop must recheck the consumer's state before it returns the next record."""
+    """Whether the `async for` loop must recheck the consumer's state before it returns the next
+    record.
+    """
     loop_left: bool = False
-    """Whether the holder's `async for` has exited, so that a rebalance need not wait for the lease.
+    """Whether the task that holds this lease has left its `async for` loop. A rebalance then does
+    not wait for the task to finish the leased records.
     """
     unreadable: bool = False
-    """Whether the record was raised as a DeserializationError and must not be delivered again."""
+    """Whether the consumer has raised DeserializationError for the leased record. Such a record
+    must not be delivered again.
+    """
     reported_overdue: bool = False
 
 
 class Leases:
-    """A consumer's unfinished leases, at most one per task."""
+    """Tracks the records that each task is processing. A task holds at most one such lease."""
 
     def __init__(self, redeliver: Callable[[PartitionState, FetchedBatch], None]) -> None:
         self._redeliver = redeliver
@@ -63,7 +68,7 @@ class Leases:
         self._changed = asyncio.Event()
 
     def grant(self, state: PartitionState, offset: int, count: int, now: float) -> Lease:
-        """Lease part of the partition's current batch to the running task."""
+        """Record that the running task is processing a part of the partition's current batch."""
         task = asyncio.current_task()
         assert task is not None, "a consumer must be read from an asyncio task"
         assert state.current is not None, "a lease needs a current batch"
@@ -83,9 +88,9 @@ class Leases:
             self._changed.set()
 
     def finish_previous(self) -> None:
-        """Finish the leases that a new read completes.
+        """Mark earlier records as processed, because the running task is reading again.
 
-        These are the leases of the running task, of the task that started it, and of tasks that
+        This finishes the leases of the running task, of the task that started it, and of tasks that
         have returned.
         """
         current, token = asyncio.current_task(), _TOKEN.get()
@@ -96,7 +101,7 @@ class Leases:
                 self.finish(lease)
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
-        """Finish a partition's leases that lie entirely below a committed offset."""
+        """Mark leased records as processed if they all lie below a committed offset."""
         for lease in self.on(state):
             if lease.offset + lease.count <= offset:
                 self.finish(lease)
@@ -108,12 +113,15 @@ class Leases:
         self.finish(lease)
 
     def leave_loop(self, lease: Lease) -> None:
-        """Note that the holder's `async for` has exited by `break`, `return` or an exception."""
+        """Note that the task that holds a lease has left its `async for` loop.
+
+        The task may have left the loop through `break`, `return` or an exception.
+        """
         lease.loop_left = True
         self._changed.set()
 
     def stop_waiting_for_caller(self) -> None:
-        """Stop waiting for the running task's lease, because that task is closing the consumer."""
+        """Stop waiting for the running task's records, because the task is closing the consumer."""
         if (lease := self.of(asyncio.current_task())) is not None:
             self.leave_loop(lease)
 
@@ -140,10 +148,10 @@ class Leases:
         ]
 
     def finished_offset(self, state: PartitionState, committer: Task | None = None) -> int:
-        """Return the offset below which all records of a partition are finished.
+        """Return the offset below which all records of a partition have been processed.
 
-        If `committer` is given, its lease and the leases of tasks that have returned count as
-        finished.
+        `committer` is the task that is committing, if any. If it is given, the records that it
+        holds count as processed, and so do the records of tasks that have returned.
         """
         offset = state.position
         for lease in self.on(state):

@@ -31,12 +31,16 @@ class PartitionState:
     reset_to: int
     """The offset to look up while `fetch_offset` is unknown, either EARLIEST or LATEST."""
     awaits_committed: bool = False
-    """Whether to try the committed offset and then `initial_offset` before using `reset_to`."""
+    """Whether the consumer should start at the committed offset, or else at `initial_offset`. If
+    neither exists, it starts at `reset_to`.
+    """
     initial_offset: int = UNKNOWN
     """The offset at which this consumer started reading the partition."""
     topic_id: UUID | None = None
     version: int = 0
-    """The number of seeks so far. Responses and leases from an earlier version are ignored."""
+    """The number of seeks in this partition so far. A Fetch response or a lease that dates from
+    before the latest seek is ignored.
+    """
 
     fetch_offset: int = UNKNOWN
     fetched_epoch: int = UNKNOWN
@@ -51,7 +55,7 @@ class PartitionState:
     fetch_failure: str | None = None
     """The reason why the last fetch failed, or None if it succeeded."""
     response_due: float = inf
-    """The loop time by which the fetch in flight should be answered."""
+    """The event loop time by which the broker should answer the Fetch request in flight."""
 
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0
@@ -62,21 +66,27 @@ class PartitionState:
     is_preparing: bool = False
     """Whether the deserializers are still fetching the schemas for `records`."""
     error: ClientError | None = None
-    """An error to raise once the buffer is empty. The fetch is retried afterwards."""
+    """An error to raise to the application once it has read all buffered records. The partition is
+    fetched again afterwards.
+    """
 
     paused: bool = False
     held: bool = False
-    """Whether a rebalance holds the records back, either until `on_assigned` returns or because the
-    partition is being revoked.
+    """Whether the partition's records are withheld from the application during a rebalance. This is
+    the case until `on_assigned` returns, and while the partition is being revoked.
     """
 
     was_read: bool = False
     committed: int = UNKNOWN
     """The group's committed offset, as far as this consumer knows."""
     commit_floor: int = UNKNOWN
-    """The latest offset committed since the last seek. Only an explicit commit may be lower."""
+    """The latest offset that was committed since the last seek. Auto commit never stores a lower
+    offset, but the application may commit one explicitly.
+    """
     has_unsent_input: bool = False
-    """Whether records were returned since the offsets were last given to a transaction."""
+    """Whether the application has received records of this partition since the consumer's offsets
+    were last added to a transaction.
+    """
 
     @property
     def position(self) -> int:
@@ -87,7 +97,10 @@ class PartitionState:
 
     @property
     def lag(self) -> int | None:
-        """The number of offsets from the position to the end, or None before the first fetch."""
+        """The number of offsets from the position to the end of the log.
+
+        The value is None before the first fetch.
+        """
         position = self.position
         return None if min(position, self.end_offset) < 0 else max(0, self.end_offset - position)
 
@@ -114,7 +127,11 @@ class PartitionState:
             self.initial_offset = offset
 
     def refetch_from(self, offset: int) -> None:
-        """Discard the buffer and fetch from `offset`. Unlike `seek`, this keeps leases valid."""
+        """Discard the buffered records and fetch again from `offset`.
+
+        Unlike `seek`, this method keeps track of the records that the application is still
+        processing.
+        """
         self.records.clear()
         self.batches.clear()
         self.buffered_bytes = 0

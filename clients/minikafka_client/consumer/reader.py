@@ -23,8 +23,10 @@ _STEPS_PER_BATCH: Final = 16
 
 
 class Reader:
-    """Serves the consumer's reads. Each read finishes the task's previous lease and grants a new
-    one.
+    """Returns buffered records to the application.
+
+    Each read marks the records that the task received earlier as processed, and leases the new
+    records to the task.
     """
 
     def __init__(
@@ -51,12 +53,12 @@ class Reader:
         self._has_raised_fatal = False
 
     def stop(self) -> None:
-        """Make every loop exit before its next record. This method is thread-safe."""
+        """Make every `async for` loop exit before its next record. This method is thread-safe."""
         self._is_stopped = True
         call_in_loop(self._loop, self._subscriptions.changed)
 
     def close(self) -> None:
-        """Stop all loops and make later reads raise Closed."""
+        """Stop all `async for` loops over the consumer, and make later reads raise Closed."""
         self._is_closed = True
         self.stop()
 
@@ -204,7 +206,7 @@ class Reader:
             raise
 
     def _refill(self, state: PartitionState) -> None:
-        """Wake the fetcher if taking the last batch brought the buffer below the threshold."""
+        """Wake the fetcher if the partition's buffer has just dropped below the refill level."""
         assert state.current is not None, "a batch must have been taken from the buffer"
         if 0 < self._refill_below_bytes - state.buffered_bytes <= state.current.size_bytes:
             self._subscriptions.fetch_due.set()
@@ -224,9 +226,10 @@ def _deserialize(deserializer: RecordDeserializer, raw: ConsumerRecord) -> Consu
 def _deserialize_batch(
     deserializer: RecordDeserializer, state: PartitionState
 ) -> FetchedBatch[Any, Any]:
-    """Take and deserialize the decoded records up to the first unreadable one.
+    """Remove decoded records from the partition's buffer and deserialize them.
 
-    If the very first record is unreadable, take it and raise DeserializationError.
+    Stop before the first record that cannot be deserialized. If that is the very first record,
+    remove it and raise DeserializationError.
     """
     assert state.current is not None, "the current batch must be decoded"
     raw = state.records

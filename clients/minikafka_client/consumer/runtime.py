@@ -39,11 +39,13 @@ logger = logging.getLogger(__name__)
 
 _REVIEW_EVERY_S: Final = 1.0
 _REVIEWS_PER_REFRESH: Final = 5
-"""Metadata is refreshed this often, because fetches reveal neither new partitions nor the
-replacement of a hanging leader.
+"""The interval between the consumer's metadata refreshes. Fetch responses do not show that
+partitions were added or that an unresponsive leader was replaced.
 """
 _END_OFFSETS_TIMEOUT_S: Final = 2.0
-"""How long `start` waits for end offsets. An offline partition must not prevent the start."""
+"""How long `Consumer.start` waits for the end offsets of the partitions. The limit keeps an offline
+partition from preventing the consumer from starting.
+"""
 
 
 class ConsumerRuntime:
@@ -178,7 +180,11 @@ class ConsumerRuntime:
             await self._update_due.wait()
 
     async def _review(self) -> None:
-        """Check periodically for forbidden topics, missing partitions, stalls and old leases."""
+        """Check the consumer periodically for problems.
+
+        The checks find topics that the client may not read, partitions that do not exist, stalled
+        partitions, and records that a task has been processing for too long.
+        """
         cluster, overdue_s = self.cluster, self._settings.group.rebalance_timeout_ms / 1000
         for count in itertools.count(1):
             for refusal in self._topics.permanent_errors():

@@ -40,7 +40,10 @@ class StallWatch:
         self._since: dict[tuple[PartitionState, int, bool], float] = {}
 
     def sample(self, states: Iterable[PartitionState]) -> None:
-        """Update `stalls` with the partitions that are blocked at the same offset as last time."""
+        """Update `stalls` with the partitions that have been blocked since the previous call.
+
+        A partition counts only if its position has not changed in the meantime.
+        """
         now, since, stalls = self._cluster.deadline(0), {}, {}
         for state in states:
             if (obstacle := _obstacle(state, now)) is None:
@@ -57,7 +60,10 @@ class StallWatch:
 
 
 def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
-    """Return why a partition delivers no records and whether that is a failure, or None."""
+    """Return the reason why a partition delivers no records, and whether the reason is a failure.
+
+    Return None if nothing blocks the partition.
+    """
     if state.held:
         return "on_assigned has not succeeded, or the partition is being revoked", False
     if state.is_preparing:

@@ -13,7 +13,10 @@ from minikafka_client.wakeup import Wakeup
 
 
 class SubscriptionState:
-    """Holds the assigned partitions and their read order, and wakes waiting tasks."""
+    """Holds the assigned partitions and the order in which they are read.
+
+    It also wakes the tasks that are waiting for these partitions to change.
+    """
 
     def __init__(self) -> None:
         self.assigned: dict[TopicPartition, PartitionState] = {}
@@ -56,7 +59,11 @@ class SubscriptionState:
         self.changed()
 
     def remove(self, state: PartitionState) -> None:
-        """Stop consuming a partition, and invalidate its leases and its fetch in flight."""
+        """Stop consuming a partition.
+
+        The leases on its records become invalid, and the response to a fetch in flight will be
+        ignored.
+        """
         del self.assigned[state.topic_partition]
         self._ready.pop(state, None)
         self.seek(state, state.position)
@@ -78,15 +85,19 @@ class SubscriptionState:
         self.changed()
 
     def set_held(self, states: Iterable[PartitionState], held: bool) -> None:
-        """Hold back or release partitions during a rebalance. `Consumer.resume` does not undo a
-        hold.
+        """Set whether partitions withhold their records from the application during a rebalance.
+
+        `Consumer.resume` has no effect on this state.
         """
         for state in states:
             state.held = held
         self.changed()
 
     def enqueue(self, state: PartitionState) -> None:
-        """Mark a partition as readable. It goes last in the queue, so no partition starves."""
+        """Add a partition to the end of the queue of readable partitions.
+
+        The partitions thus take turns, and none of them starves.
+        """
         self._ready.pop(state, None)
         self._ready[state] = None
         self.readable.set()

@@ -11,10 +11,12 @@ _CATCH_UP_S: Final = 0.002
 
 
 class TimeSlice:
-    """Keeps an application that never awaits from starving heartbeats, commits and signals.
+    """Limits how long a reader may run before it must yield to the event loop.
 
-    The clock of uvloop does not advance within an event loop iteration. A slice is therefore
-    measured in steps, and the number of steps adapts to the duration of the previous slice.
+    An application that never awaits anything else would otherwise delay heartbeats, commits and
+    signal handlers. The clock of uvloop does not advance within an event loop iteration. A time
+    slice is therefore measured in steps of the reader, and the number of steps adapts to the
+    duration of the previous slice.
     """
 
     def __init__(self) -> None:
@@ -22,11 +24,14 @@ class TimeSlice:
         self._began = 0.0
 
     def restart(self, now: float) -> None:
-        """Start a new slice after the event loop has had a chance to run."""
+        """Start a new time slice after the event loop has had a chance to run."""
         self.steps_left, self._began = self._steps, now
 
     async def renew(self) -> None:
-        """Yield to the event loop, adjust the number of steps, and start a new slice."""
+        """Yield to the event loop and start a new time slice.
+
+        The number of steps in the new slice depends on how long the previous slice took.
+        """
         now = asyncio.get_running_loop().time
         await yield_to_loop()
         used_s = now() - self._began

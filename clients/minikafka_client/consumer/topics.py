@@ -107,7 +107,10 @@ class TopicTracker:
                     await cluster.topic(topic, deadline)
 
     async def look_up_end_offsets(self, deadline: float) -> None:
-        """Look up the end offsets for a member's first assignment. A failure is only logged."""
+        """Look up the end offsets at which a new group member may start reading its partitions.
+
+        A failed lookup is only logged.
+        """
         asked = dict.fromkeys(self._partitions(), LATEST)
         isolation_level = self._settings.fetch.isolation_level
         found: dict[TopicPartition, FoundOffset] = {}
@@ -122,7 +125,11 @@ class TopicTracker:
         self._latest = {topic_partition: each.offset for topic_partition, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:
-        """Remember a revoked partition's progress, in case it is reassigned without a commit."""
+        """Remember how far a revoked partition was read.
+
+        The consumer needs this offset if it is assigned the partition again and no offset has been
+        committed.
+        """
         if self._settings.start == LATEST:
             self._latest[state.topic_partition] = self._subscriptions.leases.finished_offset(state)
 
@@ -137,7 +144,10 @@ class TopicTracker:
         return states
 
     def assign_manually(self, offsets: Mapping[TopicPartition, int | None]) -> None:
-        """Add partitions, seek to their offsets if given, and stop following the subscription."""
+        """Add the partitions that the application has chosen, and seek to their offsets if given.
+
+        From then on, the subscribed topics no longer determine the assignment.
+        """
         subscriptions = self._subscriptions
         self._is_manual = True
         self.assign(

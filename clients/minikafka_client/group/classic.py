@@ -76,11 +76,14 @@ class ClassicMembership(Membership):
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The member's topics and, if it is the leader, the topics of all other members."""
+        """The topics that this member subscribes to.
+
+        If the member is the group's leader, the topics of all other members are included.
+        """
         return {*self._topics, *self._assigned_counts}
 
     def subscribe(self, topics: list[str]) -> None:
-        """Join again if the topics or their partition counts have changed."""
+        """Rejoin the group if the subscribed topics or their partition counts have changed."""
         counts = self._partition_counts(self._assigned_counts)
         if topics != self._topics or counts != self._assigned_counts:
             self._topics = topics

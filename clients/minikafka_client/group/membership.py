@@ -1,8 +1,8 @@
-"""The heartbeats, the session and the fencing that both group protocols share.
+"""The logic that both group protocols share: heartbeats, session expiry and fencing.
 
 A member runs two tasks. `heartbeat_forever` talks to the coordinator and never waits for the
-application. `reconcile_forever` changes the owned partitions and awaits the listener, one call at a
-time. Both raise only errors that end the membership permanently.
+application. `reconcile_forever` changes the owned partitions and awaits the rebalance listener, one
+call at a time. Both tasks raise only errors that end the membership permanently.
 """
 
 from __future__ import annotations
@@ -46,7 +46,11 @@ class RebalanceListener(Protocol):
         """
 
     async def lost(self) -> None:
-        """Clean up after `fenced`, once the listener's running call has finished."""
+        """Clean up after the member has lost its partitions.
+
+        This method is called after `fenced`, once any other running method of the listener has
+        returned.
+        """
 
 
 class Membership(ABC):
@@ -73,7 +77,7 @@ class Membership(ABC):
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The topics whose metadata `subscribe` expects to be current."""
+        """The topics whose metadata must be up to date when `subscribe` is called."""
         return self._topics
 
     @abstractmethod
@@ -85,7 +89,10 @@ class Membership(ABC):
 
     @abstractmethod
     async def leave(self, deadline: float) -> None:
-        """Leave the group after both tasks have exited. Raise ClientError on failure."""
+        """Leave the group, or raise ClientError on failure.
+
+        Call this method after the heartbeat task and the rebalance task have exited.
+        """
 
     @abstractmethod
     async def _heartbeat(self, deadline: float) -> None:
@@ -93,7 +100,10 @@ class Membership(ABC):
 
     @abstractmethod
     async def _reconcile(self) -> bool:
-        """Take one step towards the target assignment. Return False if there is nothing to do."""
+        """Take one step towards owning the partitions that the group has assigned to this member.
+
+        Return False if there is nothing to do.
+        """
 
     @abstractmethod
     def _reset(self, cause: ClientError) -> None:

@@ -54,7 +54,10 @@ class ModernMembership(Membership):
         self._reported: tuple[list[str], set[_TopicIdPartition]] | None = None
 
     def subscribe(self, topics: list[str]) -> None:
-        """Send a heartbeat if the topics have changed. The coordinator tracks partition counts."""
+        """Send a heartbeat if the subscribed topics have changed.
+
+        A changed partition count needs no heartbeat, because the coordinator detects it.
+        """
         if topics != self._topics:
             self._topics = topics
             self._heartbeat_due.set()
@@ -98,7 +101,10 @@ class ModernMembership(Membership):
             self._reconciliation_due.set()
 
     def _request(self, owned: set[_TopicIdPartition] | None) -> ConsumerGroupHeartbeatRequest:
-        """Build a full heartbeat request, or one that reports no change if `owned` is None."""
+        """Build a heartbeat request with the member's full state.
+
+        If `owned` is None, build a request that reports no change instead.
+        """
         coordinator, settings = self._coordinator, self._settings
         request = ConsumerGroupHeartbeatRequest(
             group_id=coordinator.group_id,
@@ -139,7 +145,10 @@ class ModernMembership(Membership):
         return True
 
     def _named_additions(self) -> dict[_TopicIdPartition, TopicPartition]:
-        """Return the target partitions that are not owned yet and whose topic name is known."""
+        """Return the partitions that the coordinator has assigned and the member does not own yet.
+
+        A partition is omitted while the name for its topic id is unknown.
+        """
         names = {info.topic_id: name for name, info in self._cluster.topics.items()}
         return {
             (topic_id, index): TopicPartition(names[topic_id], index)

@@ -21,7 +21,8 @@ _HEARTBEAT_INTERVAL_MS: Final = 3_000
 class GroupSettings(NamedTuple):
     """The validated group options of a consumer.
 
-    With the KIP-848 protocol, the classic options hold their defaults for use in the fallback.
+    With the KIP-848 protocol, the options of the classic protocol have their default values. They
+    are used if the consumer falls back to the classic protocol.
     """
 
     protocol: GroupProtocol
@@ -45,7 +46,10 @@ def group_settings(
     assignors: Sequence[str | Assignor] | None,
     server_assignor: str | None,
 ) -> GroupSettings:
-    """Apply the defaults, and raise ConfigError for an option that the protocol lacks."""
+    """Validate a consumer's group options and fill in their defaults.
+
+    Raise ConfigError for an option that the chosen group protocol does not support.
+    """
     foreign: dict[str, tuple[object, str]]
     if protocol == "classic":
         foreign = {"server_assignor": (server_assignor, "use assignors")}

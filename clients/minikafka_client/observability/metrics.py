@@ -55,7 +55,10 @@ class Metrics:
         return self._counters.setdefault(name, Counter())
 
     def latency(self, name: str) -> Latency:
-        """Return the latency that is reported as `NAME-avg`, `-p50`, `-p99` and `-max`."""
+        """Return the latency metric with this name.
+
+        It is reported as four values: `NAME-avg`, `NAME-p50`, `NAME-p99` and `NAME-max`.
+        """
         return self._latencies.setdefault(name, Latency())
 
     def gauge(self, name: str, read: Callable[[], float]) -> None:

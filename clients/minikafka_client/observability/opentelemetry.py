@@ -91,7 +91,7 @@ class OpenTelemetryTracer:
         is_tombstone: bool = False,
         batch_count: int | None = None,
     ) -> SendSpan:
-        """Start a `send` span, which becomes the creation context of the records.
+        """Start a `send` span for outgoing records, whose trace headers will refer to this span.
 
         Args:
             topic: The topic that the records are sent to.
@@ -167,9 +167,10 @@ class OpenTelemetryTracer:
 
 
 class _ClientTracer:
-    """A view of a tracer for one client.
+    """A wrapper that adds the identity of one client to the spans of a shared tracer.
 
-    It calls the original tracer instead of a copy, because a subclass may keep state.
+    The wrapper calls the original tracer instead of a copy, because a subclass of the tracer may
+    keep state.
     """
 
     def __init__(self, tracer: OpenTelemetryTracer, client: _Attributes) -> None:

@@ -112,7 +112,11 @@ def records_spans(tracer: object) -> TypeGuard[SpanTracer]:
 
 
 def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -> Sequence[Header]:
-    """Add a tracer's headers to `headers`, replacing the trace headers of a forwarded record."""
+    """Add a tracer's headers to a record's `headers`.
+
+    Any trace headers that the record already has, for example because it is being forwarded, are
+    replaced.
+    """
     if not injected:
         return headers
     replaced = {name.lower() for name in injected}
@@ -139,7 +143,10 @@ def text_headers(headers: Iterable[Header]) -> dict[str, str]:
 
 
 def _valid_state(text: str) -> str:
-    """Return a `tracestate` unchanged if it is valid, or else its first 32 valid members."""
+    """Return the value of a `tracestate` header unchanged if it is valid.
+
+    Otherwise, return a value that contains only its first 32 valid list entries.
+    """
     members = [member for each in text.split(",") if (member := each.strip(_WHITESPACE))]
     valid = [each for each in members if re.fullmatch(_STATE_MEMBER, each)][:_STATE_MAX_MEMBERS]
     return text if valid and valid == members else ",".join(valid)
@@ -162,7 +169,10 @@ class TraceContext(NamedTuple):
 
     @property
     def random_trace_id(self) -> bool:
-        """Whether the random-trace-id flag (Trace Context Level 2) is set and passed on."""
+        """Whether the context has the random-trace-id flag of W3C Trace Context Level 2.
+
+        The flag is passed on in the headers of outgoing records.
+        """
         return isinstance(self, _RandomTraceContext)
 
     @classmethod
@@ -196,9 +206,10 @@ class TraceContext(NamedTuple):
 
 
 class _RandomTraceContext(TraceContext):
-    """A context with the random-trace-id flag.
+    """A trace context whose random-trace-id flag is set.
 
-    The flag is a subclass instead of a field, because applications unpack and compare four fields.
+    The flag is represented by this subclass instead of by a fifth field, because applications
+    unpack and compare the four fields of `TraceContext`.
     """
 
     __slots__ = ()

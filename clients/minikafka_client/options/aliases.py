@@ -78,7 +78,9 @@ CONVERTED: Final[Mapping[str, Callable[[Any], Mapping[str, Any]]]] = {
     "ssl_truststore_type": _pem_only,
     "ssl_keystore_type": _pem_only,
 }
-"""The options whose values are converted too. Each function returns the equivalent SDK options."""
+"""The options of other clients whose values must be converted as well as their names. Each option
+maps to a function that returns the equivalent SDK options.
+"""
 
 _ADVICE: Final = {
     "retries message_send_max_retries": "records are retried until delivery_timeout_ms",
@@ -123,4 +125,6 @@ _ADVICE: Final = {
 REFUSED: Final[Mapping[str, str]] = {
     name: advice for names, advice in _ADVICE.items() for name in names.split()
 }
-"""The options that have no equivalent, with advice on what to do instead."""
+"""The options of other clients that have no equivalent in the SDK, with advice on what to do
+instead.
+"""

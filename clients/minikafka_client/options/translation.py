@@ -31,7 +31,10 @@ def translate_call(
 
 
 def translate(role: str, native: Collection[str], options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `options` with the names in `native`. Raise ConfigError if that is impossible."""
+    """Translate the names of `options` to the SDK's own option names, which `native` lists.
+
+    Raise ConfigError for an option that cannot be translated.
+    """
     translated: dict[str, Any] = {}
     sources: dict[str, str] = {}
     for given, given_value in options.items():

@@ -33,7 +33,9 @@ from minikafka_client.producer.sender import Sender
 _METADATA_MAX_IDLE_S: Final = 300
 """The producer stops refreshing a topic's metadata after this long without records."""
 _REQUEST_MAX_BYTES: Final = 100 << 20
-"""A broker closes the connection on a larger request, which would delay all other records."""
+"""The default limit on the size of a request at a broker. A broker closes the connection when it
+receives a larger request, which would delay all other records.
+"""
 _LONG_ITERATION_BYTES: Final = 16 * 1024
 _LONG_ITERATION_MS: Final = 2
 
@@ -53,8 +55,9 @@ class TopicQueues:
         self.sticky = -1
         self.last_used = 0.0
         self.listed_until = 0.0
-        """Until this loop time, `send` immediately rejects a partition that `Producer.partitions`
-        did not list.
+        """The event loop time until which `send` trusts the partition numbers that
+        `Producer.partitions` has returned. Until then, `send` rejects any other partition number
+        immediately.
         """
 
 
@@ -84,7 +87,10 @@ class RecordAccumulator:
     # --- event loop iterations
 
     def join_iteration(self) -> int:
-        """Schedule the sender for the end of this loop iteration, and return its timestamp."""
+        """Schedule the sender to run at the end of the current event loop iteration.
+
+        Return the timestamp that all records of this iteration share.
+        """
         if self.iteration_ms is None:
             check_loop(self._loop)
             self.iteration_ms = self._clock.now_ms()
@@ -160,7 +166,10 @@ class RecordAccumulator:
         payload: bytes,
         deadline: float,
     ) -> Delivery:
-        """Append a record that `send` accepted earlier. On a ConfigError, fail only that record."""
+        """Append a record that `send` accepted earlier to a batch.
+
+        If appending raises ConfigError, only this record fails.
+        """
         self.join_iteration()
         try:
             if partition is not None and partition >= topic.partition_count:
@@ -170,7 +179,11 @@ class RecordAccumulator:
             return self._incomplete.reject(topic.name, partition, error)
 
     def close_batches(self, name: str) -> None:
-        """Close a topic's open batches, so that its next records get a full delivery timeout."""
+        """Close a topic's open batches, so that later records go into new batches.
+
+        The later records thus get a full delivery timeout instead of the deadline of an older
+        batch.
+        """
         if (topic := self.topics.get(name)) is not None:
             for queue in topic.queues.values():
                 queue.close_last()

@@ -53,7 +53,7 @@ class ProducerBatch(ProduceResult):
         self.timestamps: list[int] = []
         self.payloads: list[bytes] = []
         self.pinned = False
-        """Whether the application chose the partition of any record."""
+        """Whether the application chose the partition explicitly for any record in this batch."""
         self.send_now: Callable[[ProducerBatch], None] | None = None
         self.sequence = NO_SEQUENCE
         self.encoded = b""
@@ -85,7 +85,11 @@ class ProducerBatch(ProduceResult):
         return build_batch_of_payloads(self.timestamps, self.payloads, attributes, numbers)
 
     def split(self, cuts: Iterable[int]) -> Iterator[tuple[int, ProducerBatch]]:
-        """Split the batch at the ascending indexes `cuts`, and yield (first index, closed part)."""
+        """Split the batch at the record indexes in `cuts`, which must be in ascending order.
+
+        For each part, yield the index of its first record and a new batch that accepts no more
+        records.
+        """
         for start, stop in pairwise((0, *cuts, self.record_count)):
             part = ProducerBatch(self.topic, self.partition, self.created, self.deadline)
             part.order = (*self.order, start)
@@ -106,7 +110,10 @@ class ProducerBatch(ProduceResult):
             self.send_now(self)
 
     def finish(self, failure: ClientError | None) -> None:
-        """Complete the batch and free its records, because a `Delivery` may keep it alive."""
+        """Mark the batch as complete and free the memory of its records.
+
+        A `Delivery` handle that the application keeps would otherwise keep the records in memory.
+        """
         self.limit_bytes = 0
         self.payloads, self.encoded = [], b""
         ProduceResult.finish(self, failure)

@@ -26,19 +26,25 @@ from minikafka_client.producer.record import (
 )
 
 _CHUNK_RECORDS: Final = 4096
-"""The call yields to the event loop after this many records."""
+"""The number of records after which `send_many` yields to the event loop."""
 
 
 @dataclass(slots=True)
 class _Span:
-    """A run of consecutive records in a batch, which may also hold records of other callers."""
+    """Consecutive records that one `send_many` call has added to a batch.
+
+    The batch may also hold records of other callers.
+    """
 
     batch: ProduceResult
     start: int
     record_count: int
 
     def sent_batches(self) -> Iterator[SentBatch]:
-        """Yield the positions of these completed records, or raise the first failure."""
+        """Yield the partitions and offsets at which these records were written.
+
+        If any of the records failed, raise the first error.
+        """
         if self.batch.failure is not None:
             raise self.batch.failure.with_traceback(None)
         if not self.batch.forwarded:
@@ -65,12 +71,14 @@ class BulkSend:
         self._spans: deque[_Span] = deque()
         self._sent: list[SentBatch] = []
         self._last_spans: dict[int, _Span] = {}
-        """The most recent run of records in each partition."""
+        """For each partition, the consecutive records that this call has most recently added to a
+        batch.
+        """
 
     async def run(
         self, keys: Sequence[Any] | None, values: Sequence[Any], deadline: float
     ) -> list[SentBatch]:
-        """Send the records and wait for all of them."""
+        """Send the records, and wait until the brokers have acknowledged all of them."""
         if isinstance(values, str | bytes) or isinstance(keys, str | bytes):
             raise TypeError("send_many takes lists of values and keys; use send for one record")
         values = self._snapshot(values, "value")
@@ -117,7 +125,7 @@ class BulkSend:
                 self._append(topic, key, value)
 
     async def _ready_topic(self, deadline: float) -> TopicQueues:
-        """Wait for the topic's metadata, and recheck the conditions that a wait may change."""
+        """Wait for the topic's metadata, then check that the producer still accepts records."""
         partition = self._partition or 0
         topic = await self._pipeline.pending.ready_topic(self._topic, partition, deadline)
         if partition >= topic.partition_count:
@@ -139,7 +147,10 @@ class BulkSend:
         span.record_count += 1
 
     def _collect_completed(self) -> None:
-        """Collect the finished batches, so that a failure is raised before the rest is sent."""
+        """Collect the results of the batches that have completed.
+
+        A failure is thus raised before the remaining records are sent.
+        """
         spans = self._spans
         while spans and spans[0].batch.done and not spans[0].batch.forwarded:
             self._sent += spans.popleft().sent_batches()

@@ -18,8 +18,8 @@ ACKS_ALL: Final = -1
 _BATCH_BYTES: Final = 64 * 1024
 _BACKLOG_BATCH_BYTES: Final = 512 * 1024
 _REQUEST_OVERHEAD_BYTES: Final = 512
-"""The space reserved for the header and the names in a request with one batch. The sender splits a
-batch whose request is still too large.
+"""The number of bytes reserved for the header and the name fields of a Produce request that
+contains one batch. If the request is still too large, the sender splits the batch.
 """
 _DEDUPLICATED_BATCHES: Final = 5
 """A broker detects duplicates only among this many of a producer's latest batches."""
@@ -77,10 +77,11 @@ class ProducerConfig:
         return min(self.linger_ms, self.delivery_timeout_ms / 2) / 1000
 
     def batch_limit_bytes(self, batches_ahead: int) -> int:
-        """Return the size limit of a new batch that has `batches_ahead` incomplete predecessors.
+        """Return the size limit of a new batch.
 
-        Small batches spread a burst over the partitions. With a backlog, the cost per request
-        matters more, so the batches grow. See bench/sdk/produce.py.
+        `batches_ahead` is the number of earlier batches of the partition that are not complete yet.
+        Small batches spread a burst of records over the partitions. With a backlog, the cost per
+        request matters more, so the batches grow. See bench/sdk/produce.py.
         """
         limit = self.batch_bytes
         if limit is None:

@@ -43,7 +43,9 @@ class ProduceResult:
         self.done = False
         self.failure: ClientError | None = None
         self.last_error: ClientError | None = None
-        """The latest retriable error, which is included in a timeout message."""
+        """The latest retriable error for these records. It is included in the error message if
+        their delivery times out.
+        """
         self.forwarded: Sequence[Delivery] = ()
         self._waiters: list[asyncio.Future[None]] = []
 
@@ -68,10 +70,16 @@ class ProduceResult:
         raise AssertionError("only a ProducerBatch can be acknowledged")
 
     def expedite(self) -> None:
-        """React to a caller that starts waiting for a record. By default, do nothing."""
+        """Speed up delivery, because a caller has started to wait for one of the records.
+
+        The base class does nothing.
+        """
 
     def wait(self, loop: asyncio.AbstractEventLoop | None = None) -> asyncio.Future[None]:
-        """Return a new future for one caller. Cancelling it does not affect other callers."""
+        """Return a new future with which one caller can wait for the outcome of a record.
+
+        Cancelling the future does not affect other callers.
+        """
         waiter: asyncio.Future[None] = (loop or asyncio.get_running_loop()).create_future()
         self._waiters.append(waiter)
         return waiter
@@ -87,7 +95,10 @@ class ProduceResult:
 
 
 async def all_completed(results: Iterable[ProduceResult]) -> None:
-    """Wait until all these records are acknowledged or have failed, following forwards."""
+    """Wait until all these records are acknowledged or have failed.
+
+    If records move into other batches, wait for those batches too.
+    """
     remaining = list(results)
     while remaining:
         # Waiting for the newest result first needs the fewest wake-ups.

@@ -64,9 +64,10 @@ class Idempotence:
             await self._cluster.retry(attempt, deadline)
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Return whether the queue's next batch may be sent, and bump the epoch if it needs one.
+        """Return whether the queue's next batch may be sent.
 
-        Brokers track epochs per partition, so the other queues keep their current epoch.
+        If the queue must restart its sequence numbers, increase its producer epoch. Brokers track
+        epochs per partition, so the other queues keep their current epoch.
         """
         if not self._enabled:
             queue.has_gap = False

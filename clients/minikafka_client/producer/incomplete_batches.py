@@ -42,7 +42,10 @@ class FailureReporter:
         self._calls: dict[asyncio.Task[None], None] = {}
 
     def report(self, result: ProduceResult, failure: ClientError) -> None:
-        """Schedule the hook, which starts before any task that is woken after this call."""
+        """Schedule a call of the `on_failure` hook for failed records.
+
+        The hook starts before any task that is woken after this method returns.
+        """
         if self._hook is not None:
             call = self._scope.spawn(_call_hook(self._hook, result, failure), "on_failure")
             self._calls[call] = None
@@ -52,7 +55,7 @@ class FailureReporter:
             logger.warning("%d record(s) for %s failed: %s", count, result.location, failure)
 
     async def all_started(self) -> None:
-        """Return once the hook has been called for every failure so far."""
+        """Wait until the `on_failure` hook has been called for every failure so far."""
         if self._calls:
             await yield_to_loop()
 
@@ -75,12 +78,17 @@ def _log_hook_failure(name: str, failure: BaseException) -> None:
 
 
 class IncompleteBatches:
-    """The set of incomplete results. A caller that adds records must also add to `size_bytes`."""
+    """Tracks the `ProduceResult` objects whose records are neither acknowledged nor failed yet.
+
+    A caller that adds records must also add their size to `size_bytes`.
+    """
 
     def __init__(self, cluster: Cluster, buffer_bytes: int, reporter: FailureReporter) -> None:
         self.size_bytes = 0
         self.failure_listener: Callable[[ClientError], None] | None = None
-        """Called for each failure, so that an open transaction learns that it cannot commit."""
+        """A callback that is called whenever records fail, so that an open transaction learns that
+        it cannot commit.
+        """
         self._cluster = cluster
         self._buffer_bytes = buffer_bytes
         self._reporter = reporter
@@ -93,7 +101,10 @@ class IncompleteBatches:
         cluster.metrics.gauge("buffer-used-bytes", lambda: self.size_bytes)
 
     def add(self, result: ProduceResult) -> None:
-        """Track a new result, or reschedule the expiry of a result whose deadline moved earlier."""
+        """Start tracking a `ProduceResult`, and schedule its expiry.
+
+        Call this method again if the deadline of the result moves to an earlier time.
+        """
         self._results[result] = None
         if self._expiry is None or result.deadline < self._expiry_due:
             self._schedule_expiry(result.deadline)
@@ -101,7 +112,10 @@ class IncompleteBatches:
     # --- completion
 
     def complete(self, result: ProduceResult, failure: ClientError | None = None) -> None:
-        """Complete a result, free its buffer space and report a failure. Later calls do nothing."""
+        """Complete a `ProduceResult`, free its buffer space, and report its error if it has one.
+
+        Nothing happens if the result is already complete.
+        """
         if result.done:
             return
         del self._results[result]
@@ -118,7 +132,10 @@ class IncompleteBatches:
             self.failure_listener(failure)
 
     def forward(self, result: ProduceResult, deliveries: Sequence[Delivery]) -> None:
-        """Complete a result whose records have moved to the given handles."""
+        """Complete a `ProduceResult` whose records have moved into other batches.
+
+        The caller passes the new `Delivery` handle of each record.
+        """
         if not result.done:
             result.forwarded = deliveries
             self.complete(result)

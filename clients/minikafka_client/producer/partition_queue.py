@@ -47,7 +47,7 @@ class PartitionQueue:
         self.last_base_offset = -1
         self.backoff: Backoff | None = None
         self.not_before = 0.0
-        """The loop time at which the backoff ends."""
+        """The event loop time at which the partition's retry backoff ends."""
         self.producer = ProducerIdAndEpoch()
         self.has_gap = False
         self.sequence_rejected = False
@@ -65,7 +65,7 @@ class PartitionQueue:
         self.unsent.append(batch)
 
     def close_last(self) -> None:
-        """Add no more records to the newest batch."""
+        """Close the newest batch, so that no more records are added to it."""
         if self.unsent:
             self.unsent[-1].limit_bytes = 0
 
@@ -92,7 +92,10 @@ class PartitionQueue:
         return self._pipelining and leader == self.leader and not (self.retries or self.has_gap)
 
     def take(self, leader: int) -> ProducerBatch:
-        """Close and number the batch that `peek` returned, and mark it as in flight."""
+        """Mark the batch that `peek` returned as in flight.
+
+        The batch accepts no more records, and gets a sequence number if it needs one.
+        """
         batch = self.retries.pop(0) if self.retries else self.unsent.popleft()
         batch.limit_bytes = 0
         if batch.sequence == NO_SEQUENCE and self.producer.producer_id >= 0:
@@ -103,7 +106,7 @@ class PartitionQueue:
         return batch
 
     def acknowledged(self, batch: ProducerBatch) -> None:
-        """Remove a batch that the broker has written, and allow pipelining again."""
+        """Remove a batch that the broker has written, and allow several batches in flight again."""
         self.in_flight.remove(batch)
         self.backoff = None
         self._pipelining = True
@@ -115,9 +118,10 @@ class PartitionQueue:
         insort(self.retries, batch, key=attrgetter("order"))
 
     def split(self, batch: ProducerBatch, cuts: list[int]) -> dict[int, ProducerBatch]:
-        """Replace a requeued batch with its parts, and return the parts by their first index.
+        """Replace a batch that is waiting for a retry with several smaller batches.
 
-        The records keep their sequence numbers.
+        Return each new batch with the index that its first record had in the original batch. The
+        records keep their sequence numbers.
         """
         parts = dict(batch.split(cuts))
         if batch.sequence != NO_SEQUENCE:

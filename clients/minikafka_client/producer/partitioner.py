@@ -73,7 +73,10 @@ def available_partitions(topic: TopicInfo) -> list[int]:
 
 
 def custom_partition(partitioner: Partitioner, topic: TopicInfo, key: bytes | None) -> int:
-    """Call the application's partitioner, and raise ConfigError if it fails or picks badly."""
+    """Call the application's partitioner and return the partition that it chooses.
+
+    Raise ConfigError if the partitioner fails or returns an invalid partition number.
+    """
     partitions = list(topic.partitions)
     try:
         chosen = check_partition(partitioner(key, partitions, available_partitions(topic)))

@@ -31,9 +31,10 @@ _GROUP_INTERVAL_S: Final = 0.05
 
 
 class PendingRecord(NamedTuple):
-    """A record that is waiting for metadata or for its serializers.
+    """A record that is waiting for its topic's metadata, or for its serializers to be set up.
 
-    If `deferred` is set, it holds the key and the value, and `payload` holds only the headers.
+    If the key and the value are not serialized yet, `deferred` holds them, and `payload` holds only
+    the headers.
     """
 
     partition: int | None
@@ -41,7 +42,9 @@ class PendingRecord(NamedTuple):
     key: bytes | None
     payload: bytes
     context: Context
-    """The sending task's context, in which the serializers and the partitioner are called."""
+    """The context variables of the task that sent the record. The serializers and the partitioner
+    are called in this context.
+    """
     deferred: DeferredRecord | None = None
 
 
@@ -122,7 +125,11 @@ class PendingRecords:
         return backlog[-1].append(record, size)
 
     async def ready_topic(self, topic: str, partition: int, deadline: float) -> TopicQueues:
-        """Wait until the topic's backlog is drained and its metadata and serializers are ready."""
+        """Wait until records for a topic can go directly into batches.
+
+        This requires that no earlier records of the topic are waiting, and that its metadata and
+        serializers are ready.
+        """
         check_topic(topic)
         for earlier in list(self.backlogs.get(topic, ())):
             if not earlier.done:
@@ -146,7 +153,10 @@ class PendingRecords:
         del self.backlogs[name]
 
     def _fail_rest(self, name: str, backlog: deque[_PendingGroup], _: object) -> None:
-        """Fail the backlog of a cancelled task, so that it does not block later records."""
+        """Fail a topic's waiting records after the task that processes them was cancelled.
+
+        The waiting records would otherwise block all later records of the topic.
+        """
         if self.backlogs.get(name) is backlog:
             del self.backlogs[name]
             for group in backlog:
@@ -154,10 +164,10 @@ class PendingRecords:
                 self._incomplete.complete(group, error)
 
     async def _prepare(self, group: _PendingGroup) -> TopicQueues:
-        """Bind the serializers and fetch the metadata that a group of records needs.
+        """Set up the serializers and fetch the metadata that some waiting records need.
 
-        After a short grace period, this returns even if the group's highest partition does not
-        exist.
+        If a record names a partition that does not exist, wait briefly for the partition to appear,
+        and then return anyway.
         """
         backoff = self._cluster.backoff()
         while True:
@@ -177,7 +187,10 @@ class PendingRecords:
             await self._cluster.pause(backoff, group.deadline, group.last_error)
 
     async def list_partitions(self, name: str, deadline: float) -> list[int]:
-        """Fetch a topic's partition numbers. For a few seconds, `add` rejects all other numbers."""
+        """Fetch a topic's partition numbers.
+
+        For a few seconds afterwards, `add` rejects records for any other partition of the topic.
+        """
         check_topic(name)
         topic = await self._fetch_metadata(name, deadline)
         topic.listed_until = self._loop.time() + _LISTING_VALID_S

@@ -1,4 +1,4 @@
-"""Connects the parts of a running producer and implements the operations that span them."""
+"""Connects the parts of a running producer, and implements operations that use several parts."""
 
 from __future__ import annotations
 
@@ -183,7 +183,7 @@ class Pipeline:
     # --- waiting
 
     async def ready(self, timeout_ms: float | None) -> None:
-        """Wait for buffer space, or yield if the caller has kept the event loop busy."""
+        """Wait for buffer space, or yield to the event loop if the caller has kept it busy."""
         if not self.incomplete.has_free_space:
             try:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
@@ -220,7 +220,11 @@ class Pipeline:
         offsets: Mapping[TopicPartition, int] | None,
         deadline: float,
     ) -> None:
-        """Add these offsets, or else the consumer's progress, to the open transaction."""
+        """Add the given offsets to the open transaction.
+
+        If no offsets are given, add the offsets of the records that the consumer has returned so
+        far.
+        """
         transactions = self.require_transactions()
         transactions.check_open()
         try:
@@ -236,5 +240,5 @@ class Pipeline:
         await transactions.send_offsets(group, staged, deadline)
 
     async def commit_transaction(self, deadline: float) -> None:
-        """Stop accepting records, flush, and commit."""
+        """Stop accepting records, wait for the pending records, and commit the open transaction."""
         await self.require_transactions().commit(self.flush, deadline)

@@ -37,7 +37,9 @@ _SIZE_SETTINGS: Final = {
     ErrorCode.RECORD_LIST_TOO_LARGE: "the topic's segment.bytes",
 }
 _WARN_AFTER_S: Final = 1.0
-"""A batch's retries are logged only after this long, because a leader change causes brief ones."""
+"""How long a batch must have been retried before a message is logged. Brief retries are normal
+during a leader change.
+"""
 
 
 class ResponseHandler:
@@ -157,7 +159,10 @@ class ResponseHandler:
         response: PartitionProduceResponse,
         error: BrokerError,
     ) -> None:
-        """Fail the records that the broker names, or the whole batch if it names none."""
+        """Fail the records that the broker has reported as invalid.
+
+        If the response does not identify any records, fail the whole batch.
+        """
         count = batch.record_count
         reasons = {
             each.batch_index: each.batch_index_error_message or error.message

@@ -49,10 +49,11 @@ _BATCH_OVERHEAD_BYTES: Final = 16
 transactional id and the topic names.
 """
 _LARGE_REQUEST_BYTES: Final = 1_000_000
-"""Some hosted Kafka services close the connection when a request is about this large."""
+"""The request size at which some hosted Kafka services close the connection."""
 _BROKER_TIMEOUT_SHARE: Final = 0.9
-"""The fraction of the request timeout that the broker gets, so that it reports missing replicas
-before the client closes the connection.
+"""The fraction of the client's request timeout that is sent to the broker as the timeout of a
+Produce request. The broker can then report that replicas have not acknowledged the records before
+the client closes the connection.
 """
 _UNCONFIRMED_MAX_BYTES: Final = 1 << 20
 _TIMER_SLACK_S: Final = 0.001
@@ -73,7 +74,9 @@ class Sender:
         on_metadata: Callable[[TopicInfo], None],
     ) -> None:
         self.queues: dict[PartitionQueue, None] = {}
-        """The queues that may have something to send, least recently served first."""
+        """The partition queues that may have a batch to send. The queue that was served least
+        recently comes first.
+        """
         self._cluster = cluster
         self._config = config
         self._incomplete = incomplete
@@ -105,12 +108,15 @@ class Sender:
                 self._send(leader, batches)
 
     def send_now(self, batch: ProducerBatch) -> None:
-        """Send early because a caller awaits `batch`, unless its leader has requests in flight."""
+        """Send the ready batches immediately, because a caller is waiting for `batch`.
+
+        Do nothing if requests to the leader of that batch's partition are in flight.
+        """
         if not self._in_flight[self._cluster.leader(batch.topic, batch.partition)]:
             self.drain()
 
     async def without_linger(self, wait: Callable[[], Awaitable[None]]) -> None:
-        """Await `wait()`, and send open batches without lingering in the meantime."""
+        """Await `wait()`. While it runs, send batches without waiting for `linger_ms`."""
         self._flush_count += 1
         try:
             self.drain()
@@ -148,7 +154,10 @@ class Sender:
         return requests
 
     def _is_ready(self, queue: PartitionQueue, batch: ProducerBatch, leader: int) -> bool:
-        """Return whether the batch can be sent now. If not, ensure that `drain` runs again."""
+        """Return whether the batch can be sent now.
+
+        If it cannot, make sure that `drain` runs again later to send it.
+        """
         filling = batch.size_bytes < batch.limit_bytes and not self._flush_count
         # A broker serves a connection's requests one at a time, so pipelining small batches gains
         # nothing. See bench/sdk/latency.py.
@@ -269,9 +278,10 @@ class Sender:
     # --- acks=0
 
     def _confirm(self, leader: int, channel: Channel) -> asyncio.Event:
-        """Send an ApiVersions request, whose response proves that earlier requests were read.
+        """Send an ApiVersions request to confirm that the broker has read the earlier requests.
 
-        The request counts as in flight, which stops records from piling up in the write buffer.
+        Produce requests with `acks=0` get no response. The ApiVersions request counts as in flight,
+        which stops records from piling up in the write buffer.
         """
         ended = asyncio.Event()
 
@@ -286,7 +296,10 @@ class Sender:
         return ended
 
     async def wait_until_read(self) -> None:
-        """Wait until the brokers have read all acks=0 records, which a close would lose."""
+        """Wait until the brokers have read all records that were sent with `acks=0`.
+
+        Closing the connections earlier could lose those records.
+        """
         for leader in list(self._unconfirmed_bytes):
             if (channel := self._cluster.connected(leader)) is not None:
                 await self._confirm(leader, channel).wait()

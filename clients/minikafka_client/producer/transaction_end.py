@@ -29,7 +29,8 @@ class TransactionEnd:
         self._requests = requests
         self._producer = requests.producer
         self._in_doubt = False
-        """Whether an earlier attempt may have taken effect, or may still do so, without a response.
+        """Whether an earlier EndTxn request got no response, and so may have taken effect or may
+        still take effect.
         """
         self._refused = False
         self._may_be_fenced = False

@@ -61,9 +61,13 @@ class _Transaction:
     started: bool = False
     """Whether a broker may have received a request of this transaction."""
     failure: ClientError | None = None
-    """The first error. Once it is set, the transaction can only be aborted."""
+    """The first error that occurred in the transaction. Once it is set, the transaction can only be
+    aborted.
+    """
     partitions: dict[PartitionQueue, bool] = field(default_factory=dict)
-    """Whether AddPartitionsToTxn has succeeded for each partition, in protocol version 1."""
+    """For each partition, whether the AddPartitionsToTxn request has succeeded. Only version 1 of
+    the transaction protocol uses this request.
+    """
     adding: asyncio.Task[None] | None = None
     offsets_in_flight: int = 0
     ended: asyncio.Event = field(default_factory=asyncio.Event)
@@ -91,7 +95,11 @@ class TransactionManager:
         incomplete.failure_listener = self.fail
 
     async def start(self, deadline: float) -> None:
-        """Obtain a producer id, which fences earlier producers and aborts their transaction."""
+        """Obtain a producer id.
+
+        This fences earlier producers with the same transactional id and aborts their open
+        transaction.
+        """
         await self._requests.retry(self._requests.init_producer_id, deadline)
 
     async def close(self, reason: ClientError, deadline: float) -> None:
@@ -146,7 +154,10 @@ class TransactionManager:
         offsets: Mapping[TopicPartition, tuple[int, int]],
         deadline: float,
     ) -> None:
-        """Add a group's offsets. The transaction cannot commit unless this call succeeds."""
+        """Add a consumer group's offsets to the open transaction.
+
+        The transaction cannot commit unless this call succeeds.
+        """
         transaction = self.check_open()
         if not offsets:
             return
@@ -191,7 +202,7 @@ class TransactionManager:
         return self._latest if earlier is None or is_adopted else earlier
 
     async def abort(self, deadline: float) -> None:
-        """Abort the latest transaction unless it has ended."""
+        """Abort the latest transaction unless it has already ended."""
         if (transaction := self._latest) is not None and not transaction.ended.is_set():
             if transaction.state is _State.COMMITTING:
                 raise TransactionStateError(
@@ -255,7 +266,10 @@ class TransactionManager:
         return self._requests.produce_at_most
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Return whether the queue may send, and add its partition to the transaction if needed."""
+        """Return whether the partition queue may send its next batch.
+
+        If necessary, start adding the queue's partition to the transaction.
+        """
         transaction = self._latest
         assert transaction is not None, "records are accepted only in a transaction"
         if queue.producer != self._requests.producer:

@@ -48,10 +48,12 @@ _INIT_PRODUCER_ID_AT_MOST: Final = 5
 _EPOCH_BUMP_SINCE: Final = 3
 _MEMBER_FENCING_SINCE: Final = 3
 _ADD_PARTITIONS_AT_MOST: Final = 3
-"""Later versions of AddPartitionsToTxn are only for requests between brokers."""
+"""The highest version of AddPartitionsToTxn that a client may send. Later versions are only for
+requests between brokers.
+"""
 _FIRST_BACKOFF_MS: Final = 5
-"""The first backoff is short, because `CONCURRENT_TRANSACTIONS` is normal right after a commit and
-lasts only milliseconds.
+"""The delay before the first retry of a transaction request. It is short, because
+`CONCURRENT_TRANSACTIONS` is normal right after a commit and lasts only milliseconds.
 """
 _TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 

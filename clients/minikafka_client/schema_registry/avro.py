@@ -156,9 +156,10 @@ def parse_with_references(schema: Schema, references: Mapping[str, Schema]) -> A
 
 
 def _as_record(node: Any) -> Any:
-    """Wrap a schema in a record with one field, which has the same encoding.
+    """Wrap a schema in an Avro record with one field, which does not change the encoding of values.
 
-    fastavro caches only parsed records, and would parse any other schema again for each value.
+    fastavro caches only parsed record schemas, and would parse any other schema again for each
+    value.
     """
     record = {"type": "record", "name": "_Payload", "fields": [{"name": "value", "type": node}]}
     # fastavro rejects some valid defaults, and old schemas contain invalid ones.

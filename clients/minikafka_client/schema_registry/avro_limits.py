@@ -1,6 +1,7 @@
-"""Checks the union indexes, array sizes and nesting depth that fastavro reads unchecked.
+"""Validates the union indexes, array sizes and nesting depth of Avro data, which fastavro trusts.
 
-The checks are inserted into the reading schema, and only where a malicious payload could do harm.
+The checks are inserted into the schema that is used for reading, and only where a malicious payload
+could do harm.
 """
 
 from typing import Any, Final
@@ -8,7 +9,9 @@ from typing import Any, Final
 from minikafka_client.schema_registry.avro_types import AvroType
 
 EMPTY_ITEMS_MAX: Final = 100_000
-"""The limit on zero-byte array items in one payload. The payload's size bounds all other items."""
+"""The maximum number of array items in one payload that are encoded in zero bytes, such as nulls.
+The number of all other items is limited by the size of the payload.
+"""
 DEPTH_MAX: Final = 1_000
 """The nesting limit of a recursive type. fastavro recurses in C, where a stack overflow would crash
 the process.
@@ -41,13 +44,20 @@ class Limits:
             raise ValueError(f"records are nested more than {DEPTH_MAX} deep")
 
     def ascend(self, wrapper: dict[str, Any]) -> Any:
-        """Leave a recursively nested record, and return the record from its wrapper."""
+        """Decrease the nesting depth after a recursively nested record has been read.
+
+        Return the record without the wrapper that was added to count the depth.
+        """
         self._depth -= 1
         return wrapper["value"]
 
 
 def takes_no_bytes(of: AvroType) -> bool:
-    """Return whether the type is null, a fixed of size 0, or a record of only such types."""
+    """Return whether values of an Avro type are encoded in zero bytes.
+
+    This is true of `null`, of a `fixed` type of size 0, and of a record that contains only such
+    types.
+    """
     waiting, seen = [of], {of}
     while waiting:
         each = waiting.pop()

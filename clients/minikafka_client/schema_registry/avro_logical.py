@@ -28,10 +28,10 @@ years end at 9999, but databases write "infinity" as the largest long.
 
 
 def to_underlying(of: AvroType) -> Convert | None:
-    """Return the conversion from a Python object to the underlying Avro type, or None.
+    """Return a function that converts a Python object to the Avro type underlying a logical type.
 
-    None means that the type has no known logical type. The conversion leaves other values
-    unchanged.
+    The function returns other values unchanged. Return None instead of a function if the Avro type
+    has no known logical type.
     """
     name, attributes = of.logical_type, dict(of.attributes)
     if (of.kind, name, attributes.get("size")) == ("fixed", "duration", _DURATION.size):
@@ -45,9 +45,9 @@ def to_underlying(of: AvroType) -> Convert | None:
 
 
 def from_underlying(of: AvroType) -> Convert | None:
-    """Return the conversion from the underlying Avro type to a Python object, or None.
+    """Return a function that converts a value of an Avro logical type to a Python object, or None.
 
-    The conversion returns a value unchanged if the Python type cannot represent it.
+    The function returns a value unchanged if the Python type cannot represent it.
     """
     name, attributes = of.logical_type, dict(of.attributes)
     read = LOGICAL_READERS.get(f"{of.kind}-{name}")

@@ -41,7 +41,9 @@ _PROMOTIONS: Final[Mapping[tuple[str, str], Convert | None]] = {
 }
 _KINDS: Final = (*PRIMITIVES, *NAMED, "array", "map")
 _CONVERTED: Final = "minikafka.converted"
-"""A private logical type whose declaration contains its conversion function."""
+"""The name of an internal Avro logical type. A declaration of this type contains the function that
+converts its values.
+"""
 
 
 def _convert(value: Any, declaration: Any, _: object) -> Any:
@@ -52,7 +54,10 @@ LOGICAL_READERS.update({f"{kind}-{_CONVERTED}": _convert for kind in _KINDS})
 
 
 class Resolution:
-    """Builds the reading schema for one pair of schemas, and tracks its named types."""
+    """Builds the schema with which data of a writer's schema is read as a reader's schema.
+
+    It also tracks the named types of the schema that it builds.
+    """
 
     def __init__(self, *, return_record_name: bool) -> None:
         self._return_record_name = return_record_name
@@ -62,10 +67,10 @@ class Resolution:
         self.limits = Limits()
 
     def of(self, writer: AvroType, reader: AvroType) -> Any:
-        """Return the schema that reads the `writer` type as the `reader` type.
+        """Return the schema that reads values of the `writer` type as values of the `reader` type.
 
-        A mismatch raises ValueError only when such a value is read, because a union branch may
-        never occur.
+        If the types do not match, ValueError is raised only when such a value is read, because the
+        mismatch may be in a union branch that never occurs in the data.
         """
         if writer.kind == "union":
             return [self.of(branch, reader) for branch in writer.members]
@@ -101,7 +106,10 @@ class Resolution:
         return self._return_record_name and reader.kind == "union" and branch.kind == "record"
 
     def _complete(self, node: dict[str, Any], writer: AvroType, reader: AvroType) -> Convert | None:
-        """Complete `node` for the writer's encoding, and return the conversion for the reader."""
+        """Fill in the schema `node`, so that it describes the encoding of the writer's type.
+
+        Return the function that converts a decoded value to the reader's type.
+        """
         match writer.kind:
             case "record":
                 return self._record(node, writer, reader)
@@ -147,7 +155,7 @@ class Resolution:
         return lambda: self._as_read(field.type, field.default())
 
     def _as_read(self, of: AvroType, value: Any) -> Any:
-        """Convert a default value to the form that it would have if it had been read."""
+        """Convert a field's default value to the form of a value decoded from a payload."""
         match of.kind:
             case "union":
                 branch = next(each for each in of.members if each.name == value[0])
@@ -197,7 +205,11 @@ def _unqualified(name: str) -> str:
 
 
 def _logical(writer: AvroType, reader: AvroType) -> Convert | None:
-    """Return the logical type conversion, preferring the writer's, which has the right unit."""
+    """Return the function that converts values of a logical type.
+
+    The writer's logical type takes precedence over the reader's, because it defines the unit in
+    which the value was written.
+    """
     keeps_its_form = _PROMOTIONS.get((writer.kind, reader.kind)) is None
     return (from_underlying(writer) if keeps_its_form else None) or from_underlying(reader)
 

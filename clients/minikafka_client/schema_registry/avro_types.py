@@ -23,13 +23,19 @@ class AvroType:
     """An Avro type. Each named type has one instance, so a recursive schema forms a cycle."""
 
     kind: str
-    """The name of a primitive type, or one of record, enum, fixed, array, map and union."""
+    """The name of a primitive type, or one of "record", "enum", "fixed", "array", "map" and
+    "union".
+    """
     name: str
-    """The full name of a named type, otherwise the kind. It identifies a branch of a union."""
+    """The full name of a named type, or the value of `kind` for any other type. This name
+    identifies a branch of a union.
+    """
     attributes: Mapping[str, Any] = field(default_factory=dict)
     """The type's JSON declaration."""
     members: list[AvroType] = field(default_factory=list)
-    """The branches of a union, or the one type of an array's items or a map's values."""
+    """The types that this type contains: the branches of a union, the item type of an array, or the
+    value type of a map.
+    """
     fields: list[Field] = field(default_factory=list)
 
     @property
@@ -62,9 +68,10 @@ class Field:
         return [self.name, *self.attributes.get("aliases", ())]
 
     def default(self) -> Any:
-        """Return the default value in underlying types, or as (branch name, value) for a union.
+        """Return the field's default value, without converting logical types.
 
-        Raise ValueError if there is no default or if it does not match the field's type.
+        For a union, return the pair (branch name, value). Raise ValueError if there is no default
+        or if it does not match the field's type.
         """
         if "default" not in self.attributes:
             raise ValueError(f"no value and no default for {self.name}")

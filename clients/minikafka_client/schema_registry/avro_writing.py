@@ -17,9 +17,11 @@ from minikafka_client.schema_registry.avro_logical import to_underlying
 from minikafka_client.schema_registry.avro_types import NAMED, AvroType, Field
 
 Check: TypeAlias = Callable[[Any, list[int]], Any]
-"""A function that validates a value and returns it in underlying types, or as (branch name, value)
-for a union. It raises ValueError for an invalid value. It appends a penalty to the list for each
-way in which the stored value would differ, and a union chooses the branch with the smallest total.
+"""A function that validates a value for an Avro type, and raises ValueError if the value is
+invalid. It returns the value with logical types converted to their underlying types, or the pair
+(branch name, value) for a union. It also receives a list, to which it appends a penalty for each
+way in which the stored value would differ from the original. A union chooses the branch with the
+smallest total penalty.
 """
 
 _CHANGED: Final = 1
@@ -143,7 +145,10 @@ class Checks:
 
 
 def _absent(field: Field, check: Check, record: Mapping[str, Any], losses: list[int]) -> Any:
-    """Return the value of a missing field, taken from an alias, the default, or null."""
+    """Return the value to write for a field that is missing from a record.
+
+    The value is looked up under the field's aliases. Otherwise it is the field's default, or null.
+    """
     losses.append(_CHANGED)
     for alias in field.names:
         if alias in record:

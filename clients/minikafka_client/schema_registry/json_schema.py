@@ -121,9 +121,10 @@ def _document(schema: Schema) -> Any:
 
 
 def _draft(root: Any) -> Any:
-    """Return the validator class for the draft that `$schema` names.
+    """Return the validator class for the JSON Schema draft that the schema's `$schema` names.
 
-    The default is draft 7, as in Java, unless the schema is valid only in draft 4.
+    If the schema names no known draft, use draft 7, as Confluent's Java serializer does. Use draft
+    4 instead if the schema is valid in draft 4 but not in draft 7.
     """
     fits_7, fits_4 = (
         draft(draft.META_SCHEMA).is_valid for draft in (Draft7Validator, Draft4Validator)
@@ -133,10 +134,11 @@ def _draft(root: Any) -> Any:
 
 
 def _resources(writer: ResolvedSchema, root: Any, draft: Any) -> Registry[Any]:
-    """Register each referenced schema under every URI that a `$ref` could use for it.
+    """Return a `referencing.Registry` with the schemas that the writer's schema refers to.
 
-    A reference's name is relative to both the name and the `$id` of the referring schema. The
-    result has no `retrieve` function, so it never downloads anything.
+    Each schema is stored under every URI that a `$ref` could use for it. The name of a reference
+    can be relative to the name of the referring schema or to its `$id`. The registry has no
+    `retrieve` function, so it never downloads a schema.
     """
     specification = specification_with(draft.META_SCHEMA["$schema"])
     resources = {

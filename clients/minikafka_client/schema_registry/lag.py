@@ -31,11 +31,11 @@ def is_not_found(error: SchemaRegistryError) -> bool:
 
 
 class LagAllowance:
-    """Retries lookups that fail with "not found", within a budget of unsuccessful waits.
+    """Retries registry lookups that fail with "not found", and limits how often it waits to do so.
 
     Records in another format can look like thousands of unknown schema ids. To keep them from
-    stalling a consumer, only a few waits per minute may be unsuccessful. After that, each node is
-    queried once without waiting.
+    stalling a consumer, only a few lookups per minute may wait and still fail. After that, each
+    registry node is queried once without waiting.
     """
 
     def __init__(self, max_lag_s: float, node_count: int) -> None:
@@ -44,10 +44,11 @@ class LagAllowance:
         self._failed_waits = deque([-math.inf] * _FAILED_WAITS_PER_MINUTE, _FAILED_WAITS_PER_MINUTE)
 
     async def retry_not_found(self, ask: Callable[[], Awaitable[T]], *, is_new: bool = True) -> T:
-        """Return the result of `ask()`, retrying after "not found" for up to the maximum lag.
+        """Return the result of `ask()`, retrying "not found" errors for up to `max_lag_s`.
 
-        Unless `is_new` is set, each node is queried once without waiting. If all attempts fail, the
-        last SchemaRegistryError is raised.
+        If `is_new` is False, or if too many recent lookups have waited and still failed, each
+        registry node is queried once without waiting. If all attempts fail, the last
+        SchemaRegistryError is raised.
         """
         now = asyncio.get_running_loop().time
         waits = is_new and now() - self._failed_waits[0] > 60

@@ -30,7 +30,11 @@ _BASE64: Final = re.compile(r"[A-Za-z0-9+/]+=*")
 
 
 class Outline(NamedTuple):
-    """The package of a `.proto` file, and its message names such as `Order.Line` by index path."""
+    """The package name and the message types of a `.proto` file.
+
+    Each message name, such as `Order.Line`, is stored under the indexes that locate the message in
+    the file.
+    """
 
     package: str
     names: dict[Indexes, str]
@@ -62,9 +66,11 @@ def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
 
 
 def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
-    """Return the outline of `.proto` text or of a base64 descriptor, or raise ValueError.
+    """Return the package and the message names of a Protobuf schema, or raise ValueError.
 
-    As in Java, a file that only re-exports another file (`import public`) has that file's outline.
+    The schema is `.proto` text or a base64-encoded file descriptor. As in Confluent's Java
+    serializer, a file that only re-exports another file (`import public`) is treated as that other
+    file.
     """
     text = file.schema.text.strip()
     if _BASE64.fullmatch(text):
@@ -80,7 +86,10 @@ def outline(file: ResolvedSchema, *, counts_maps: bool = True) -> Outline:
 
 
 def compiled_outline(descriptor: bytes, *, counts_maps: bool = True) -> Outline:
-    """Return the outline of a serialized FileDescriptorProto. Raise ValueError if malformed."""
+    """Return the package and the message names of a serialized FileDescriptorProto.
+
+    Raise ValueError if the descriptor is malformed.
+    """
 
     def visit(messages: Any, path: Indexes, scope: str) -> Iterator[tuple[Indexes, str]]:
         counted = (each for each in messages if counts_maps or not each.options.map_entry)
@@ -107,9 +116,10 @@ def _package(tokens: Iterator[str]) -> str:
 
 
 def _declared(tokens: Iterator[str], path: Indexes, scope: str) -> Iterator[tuple[Indexes, str]]:
-    """Yield the indexes and names of the messages up to the closing brace of this block.
+    """Yield the indexes and the name of each message that is declared in a block of `.proto` text.
 
-    Blocks other than messages, including groups, are skipped.
+    Parsing stops at the closing brace of the block. Nested blocks other than messages, including
+    Protobuf groups, are skipped.
     """
     index, statement = 0, list[str]()
     for token in tokens:

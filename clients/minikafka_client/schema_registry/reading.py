@@ -36,7 +36,10 @@ _MISS_CACHED_MAX_S: Final = 1.0
 
 
 class _Miss(NamedTuple):
-    """A cached "not found" for a schema id. Each repeated miss is trusted for longer."""
+    """A cached "not found" response for a schema id.
+
+    Each time the registry repeats this response, it is cached for longer.
+    """
 
     reason: str
     at_s: float
@@ -46,7 +49,8 @@ class _Miss(NamedTuple):
 class RegistryDeserializer(FramedDeserializer[T]):
     """A deserializer that caches one decoder for each schema id.
 
-    The cache is per topic, because the same id can mean different schemas in different contexts.
+    Each topic has a separate cache, because the same id can mean different schemas in different
+    contexts (namespaces) of the registry.
     """
 
     _schema_type: ClassVar[SchemaType]

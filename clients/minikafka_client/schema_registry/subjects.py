@@ -62,5 +62,8 @@ def context_of(subject: str | None) -> str:
 
 
 def qualified(subject: str, referrer: str | None) -> str:
-    """Prefix a referenced subject with its referrer's context, unless it already has a context."""
+    """Add the context prefix of the referring subject to the name of a referenced subject.
+
+    A name that already has a context prefix is returned unchanged.
+    """
     return subject if context_of(subject) else context_of(referrer) + subject.removeprefix(":.:")

@@ -35,7 +35,11 @@ _NOT_FOUND: Final = 404
 
 
 class Transport:
-    """Sends each request to the URL that responded last, and fails over to the other URLs."""
+    """Sends HTTP requests to a schema registry that may have several URLs.
+
+    Each request goes first to the URL that responded most recently, and fails over to the other
+    URLs.
+    """
 
     def __init__(
         self,

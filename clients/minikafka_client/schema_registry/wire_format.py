@@ -24,9 +24,10 @@ def prefix(schema_id: int) -> bytes:
 
 
 def prefix_of(data: bytes) -> bytes:
-    """Return the magic byte and the schema id or GUID at the start of `data`, or empty bytes.
+    """Return the magic byte and the schema id or GUID at the start of `data`.
 
-    A schema id must be a non-negative int32.
+    Return empty bytes if `data` has no valid prefix. A valid schema id is a non-negative 32-bit
+    integer.
     """
     if len(data) >= _ID_END and data[0] == 0 and data[1] < 0x80:
         return data[:_ID_END]

@@ -18,7 +18,9 @@ _ADVICE: Final = {
     (66, 67, 68): "it and its CAs need keys of 2048 bits (RSA) and signatures by SHA-256 or better",
     tuple(range(80, 95)): "the SSLContext passed as ssl has VERIFY_X509_STRICT",
 }
-"""Advice by OpenSSL `X509_V_ERR_` code. Other codes are reported with OpenSSL's text only."""
+"""The advice for each of OpenSSL's certificate verification errors, by `X509_V_ERR_` code. Other
+codes are reported with OpenSSL's text only.
+"""
 
 
 def diagnose(

@@ -8,8 +8,8 @@ from minikafka_client.errors import NotConnected, SaslError
 from minikafka_client.security.credentials import OAuthToken, TokenProvider
 
 _REUSED_SHARE: Final = 0.8
-"""The fraction of its lifetime for which a token is reused. Sessions are renewed after a larger
-fraction, so a renewal gets a new token.
+"""The fraction of a token's lifetime for which the client reuses the token. A SASL session is
+renewed after a larger fraction, so the renewal gets a new token.
 """
 
 

@@ -1,1 +1,4 @@
-"""Applies serializers in the clients. Ready-made ones are in `minikafka_client.serializers`."""
+"""The code with which producers and consumers call serializers and deserializers.
+
+Ready-made serializers are in `minikafka_client.serializers`.
+"""

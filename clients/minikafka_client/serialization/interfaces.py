@@ -1,7 +1,7 @@
 """Base classes for serializers and deserializers that need the topic or a remote lookup.
 
-All others can be plain functions. Both classes separate I/O from the per-record work, so that
-`Producer.send` and `FetchedBatch.records` remain synchronous.
+Any other serializer or deserializer can be a plain function. Both base classes separate I/O from
+the per-record work, so that `Producer.send` and `FetchedBatch.records` remain synchronous.
 """
 
 from abc import ABC, abstractmethod

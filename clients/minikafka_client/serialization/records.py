@@ -58,7 +58,10 @@ class RecordSerializer:
 
     @classmethod
     def of(cls, key: SerializerLike[Any] | None, value: SerializerLike[Any] | None) -> Self | None:
-        """Return an instance, or None without serializers. Raise ConfigError for an invalid one."""
+        """Create a `RecordSerializer`, or return None if neither keys nor values have a serializer.
+
+        Raise ConfigError if a serializer is invalid.
+        """
         return None if key is None and value is None else cls(key, value)
 
     def is_ready(self, topic: str) -> bool:
@@ -82,9 +85,10 @@ class RecordSerializer:
         )
 
     def defer(self, topic: str, key: Any, value: Any) -> DeferredRecord:
-        """Copy a record whose topic is not prepared, because the caller may modify it after `send`.
+        """Copy a record so that it can be serialized once its topic's serializers are set up.
 
-        Raise SerializationError if the key or the value cannot be copied.
+        The copy is needed because the caller may modify the key or the value after `send` returns.
+        Raise SerializationError if either cannot be copied.
         """
         try:
             key, value = deepcopy((key, value))
@@ -125,7 +129,10 @@ class RecordDeserializer:
     def of(
         cls, key: DeserializerLike[Any] | None, value: DeserializerLike[Any] | None
     ) -> Self | None:
-        """Return an instance, or None without deserializers. May raise ConfigError."""
+        """Create a `RecordDeserializer`, or return None if no deserializer is configured.
+
+        Raise ConfigError if a deserializer is invalid.
+        """
         return None if key is None and value is None else cls(key, value)
 
     async def prepare(self, topic: str, records: Iterable[RawRecord]) -> None:

@@ -89,9 +89,10 @@ class DeadLetters:
     async def _write_smaller(
         self, record: ConsumerRecord, facts: Mapping[str, object], trace: Context
     ) -> None:
-        """Retry an oversized dead letter with the best codec, and then with fewer added headers.
+        """Retry writing a dead letter that was rejected as too large.
 
-        This is rare, so each attempt uses a new producer.
+        First use the codec that compresses it best, and then drop headers that the service has
+        added. This is rare, so each attempt uses a new producer.
         """
         compression = _best_codec(record)
         for names in (tuple(facts), _ORIGIN, ()):

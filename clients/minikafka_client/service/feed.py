@@ -48,7 +48,7 @@ class FeedSettings:
 
 
 class Feed:
-    """Feeds a consumer's records to the scheduler, with one window for each partition.
+    """Passes a consumer's records to the scheduler, and tracks each partition's unfinished records.
 
     `make_consumer` is called with the consumer's options. The application's rebalance hooks in
     `options` are called while no handler is running for the affected partitions.
@@ -97,7 +97,7 @@ class Feed:
                 logger.warning("continuing to read after a retriable error: %s", error)
 
     def resume_if_drained(self, window: PartitionWindow) -> None:
-        """Resume a paused partition once its window is at most half full."""
+        """Resume a paused partition once its window of pending records is at most half full."""
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
             if window.topic_partition in self.consumer.assignment:
@@ -138,7 +138,7 @@ class Feed:
                 self.problem = str(error)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
-        """Commit the windows' finished offsets, and return whether any of them was new."""
+        """Commit the offsets of the finished records, and return whether any offset was new."""
         for window in windows:
             await self._follow_position(window)
         offsets = {
@@ -156,7 +156,11 @@ class Feed:
         return bool(offsets)
 
     async def _follow_position(self, window: PartitionWindow) -> None:
-        """Advance an idle window to the consumer's position, which is past transaction markers."""
+        """Use the consumer's position as the offset to commit if no records are pending.
+
+        The position can be ahead of the last finished record, because the consumer skips
+        transaction markers.
+        """
         consumer, topic_partition = self.consumer, window.topic_partition
         if (
             not window.jobs

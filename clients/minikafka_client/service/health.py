@@ -19,7 +19,9 @@ State: TypeAlias = Literal["new", "starting", "running", "draining", "stopped", 
 
 _TICK_S: Final = 1.0
 _FAILING_FOR_S: Final = 3.0
-"""Fetches must fail for this long to count, because a leader change makes them fail briefly."""
+"""How long fetches must keep failing before the service is reported as unhealthy. Brief failures
+are normal during a leader change.
+"""
 
 
 class Health(NamedTuple):
@@ -59,7 +61,10 @@ class Watchdog:
             await asyncio.sleep(_TICK_S)
 
     def problem(self, jobs: Sequence[Work], stalls: Mapping[TopicPartition, Stall]) -> str | None:
-        """Describe the first stuck job, partition or event loop, or return None."""
+        """Return a message about a record, a partition or the event loop that is stuck.
+
+        Return None if nothing is stuck.
+        """
         if self._last_tick is None:
             return None
         loop, tick, real_tick = self._last_tick

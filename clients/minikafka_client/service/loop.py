@@ -47,7 +47,11 @@ class Condition(NamedTuple):
 
 
 class ServiceLoop(ABC):
-    """The base class of the services. A subclass sets `_consumer`, reads from it, and drains."""
+    """The base class of `Service` and `ShareService`.
+
+    A subclass sets `_consumer`, reads records from it, and finishes the records in progress at
+    shutdown.
+    """
 
     _consumer: _Client
 
@@ -123,19 +127,22 @@ class ServiceLoop(ABC):
 
     @abstractmethod
     def _condition(self) -> Condition:
-        """Return the facts for `health`. This must be thread-safe."""
+        """Return the state from which `health` is computed. An override must be thread-safe."""
 
     @abstractmethod
     async def _read(self, scope: Scope) -> None:
-        """Read and handle records until the drain begins. The consumer is already started."""
+        """Read and handle records until the shutdown begins. The consumer is already started."""
 
     @abstractmethod
     def _begin_drain(self, timeout_s: float) -> None:
-        """Stop reading new records. A later call may shorten the remaining time."""
+        """Stop reading new records, and set a time limit for finishing the records in progress.
+
+        A later call may shorten the time limit.
+        """
 
     @abstractmethod
     async def _drain(self, timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the records in progress, and then cancel the rest."""
+        """Wait up to `timeout_s` for the records in progress, then cancel their handlers."""
 
     async def _serve(self) -> None:
         scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
@@ -191,7 +198,11 @@ class ServiceLoop(ABC):
 
 
 class _SignalHandler:
-    """One of a chain of handlers for a signal. `loop.add_signal_handler` would keep only one."""
+    """A signal handler that also calls the `_SignalHandler` that was installed before it.
+
+    Several services can thus react to the same signal. `loop.add_signal_handler` would keep only
+    one handler.
+    """
 
     def __init__(self, number: Signals, callback: Callable[[], None]) -> None:
         self.active = True

@@ -1,4 +1,7 @@
-"""Makes one attempt at a record: deserializes it, calls the handler, and handles a failure."""
+"""Makes one attempt to process a record.
+
+An attempt deserializes the record, calls the application's handler, and deals with any failure.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +30,14 @@ from minikafka_client.service.work import Work
 logger = logging.getLogger(__name__)
 
 Handler: TypeAlias = Callable[[ConsumerRecord[K, V]], Awaitable[object] | None]
-"""A plain or async function that processes one record. The record is finished when it returns."""
+"""A plain or async function that processes one record. The record counts as finished when the
+function returns.
+"""
 
 _LONG_CALL_S: Final = 0.02
 _CATCH_UP_S: Final = 0.005
-"""The time that the event loop gets after a slow call of a plain handler. A heartbeat needs several
-event loop iterations.
+"""How long the service pauses after a synchronous handler has blocked the event loop. The pause
+lets the consumer send a heartbeat, which takes several event loop iterations.
 """
 
 
@@ -116,10 +121,12 @@ class RecordProcessor:
         self._latency = self.metrics.latency("handler-latency")
 
     async def attempt(self, job: Work) -> float | None:
-        """Make one attempt. Return None if the job is finished, or the seconds until its retry.
+        """Make one attempt to process a record.
 
+        Return None if the record is finished, or the number of seconds until the next attempt.
         Without a dead-letter topic, raise the final HandlerError or DeserializationError. Also
-        raise NeverRuns, and non-retriable errors of the dead-letter topic or the schema registry.
+        raise NeverRuns if the handler is a generator, and any non-retriable error of the
+        dead-letter topic or the schema registry.
         """
         try:
             if job.failure is None:
@@ -218,9 +225,9 @@ class RecordProcessor:
             raise TimeoutError(f"the handler took more than {self.timeout_ms:g} ms")
 
     def _call(self, record: ConsumerRecord[Any, Any]) -> object:
-        """Call the handler, and briefly hold back other calls if it blocked the event loop.
+        """Call the handler. If it blocked the event loop, briefly delay later handler calls.
 
-        Slow plain functions that ran back to back would starve heartbeats and commits.
+        Slow synchronous handlers that ran back to back would prevent heartbeats and commits.
         """
         began = real_time_s()
         try:

@@ -30,10 +30,11 @@ _FINAL_DEAD_LETTER_TIMEOUT_S: Final = 2.0
 
 
 class QueueWorkers:
-    """Tracks the records in progress. A record in backoff does not count towards `concurrency`.
+    """Runs the handler for the records of a share group, and tracks the records in progress.
 
-    `delivery_limit` is the group's limit. The broker archives a record that is released at that
-    delivery count instead of delivering it again.
+    A record that is waiting for a retry does not count towards `concurrency`. `delivery_limit` is
+    the maximum number of times that the group delivers a record. If a record is released after that
+    many deliveries, the broker archives it instead of delivering it again.
     """
 
     def __init__(
@@ -60,11 +61,13 @@ class QueueWorkers:
 
     @property
     def in_progress(self) -> list[Work]:
-        """The records that are being handled, or are waiting for their release or dead letter."""
+        """The records that are being handled, or are waiting to be released or written as dead
+        letters.
+        """
         return [*self._tasks]
 
     async def read(self) -> None:
-        """Acquire records whenever handler slots are free, until the consumer is drained.
+        """Acquire records whenever another handler may start, until the consumer has stopped.
 
         The consumer's retriable errors are logged, and its other errors are raised.
         """
@@ -147,7 +150,8 @@ class QueueWorkers:
     def begin_drain(self, timeout_s: float) -> None:
         """Stop acquiring records, but still handle those that are already acquired.
 
-        Releasing them unhandled would use up one of their deliveries.
+        Releasing such a record without handling it would waste one of its limited delivery
+        attempts.
         """
         self._consumer.stop(drain=True)
         deadline = asyncio.get_running_loop().time() + timeout_s
@@ -176,7 +180,11 @@ class QueueWorkers:
             await asyncio.gather(*map(self._abandon, unfinished))
 
     async def _abandon(self, work: Work) -> None:
-        """Log an unfinished record, and write its dead letter if this was its last delivery."""
+        """Log a record that is still unfinished when the service stops.
+
+        If the broker will not deliver the record again, also write it to the dead-letter topic, if
+        there is one.
+        """
         record, dead_letters = work.record, self._processor.dead_letters
         assert isinstance(record, ShareRecord), "a share consumer returns ShareRecords"
         where = "{}-{} at offset {}".format(*record[:3])

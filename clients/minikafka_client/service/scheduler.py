@@ -1,8 +1,9 @@
-"""Runs jobs concurrently, oldest first, and drains partitions before they are given up.
+"""Runs the handler for several records concurrently, oldest record first.
 
-An offset can be committed only if all records below it are finished. Draining a partition therefore
-also runs the older jobs that newer jobs have overtaken. Otherwise the next owner would repeat the
-newer jobs.
+A job is the work on one record. Before the service gives up a partition, the scheduler drains it,
+which means that it finishes the jobs that have started. An offset can be committed only if all
+records below it are finished, so draining also runs the older jobs that newer jobs have overtaken.
+Otherwise the partition's next owner would repeat the newer jobs.
 """
 
 from __future__ import annotations
@@ -63,13 +64,21 @@ class Scheduler:
         self._scope.context = copy_context()
 
     def submit(self, window: PartitionWindow, record: ConsumerRecord) -> None:
-        """Add a job for the record. It runs once its predecessors are done and a slot is free."""
+        """Add a job that handles the record.
+
+        The job starts once the records that must be handled before it are finished and the
+        concurrency limit allows it.
+        """
         job = Job(number=next(self._numbers), record=record, window=window)
         if window.add(job):
             self._enqueue(job)
 
     def begin_drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Start no jobs newer than those already started, and no retries after `timeout_s`."""
+        """Begin to wind down the work on the given partitions.
+
+        In each partition, no job starts that is newer than the jobs already started. No job is
+        retried once `timeout_s` has passed.
+        """
         deadline = asyncio.get_running_loop().time() + timeout_s
         for window in windows:
             window.stop_after(window.last_started)
@@ -77,7 +86,10 @@ class Scheduler:
         self._changed.set()
 
     async def drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the windows' started jobs, and then cancel the rest."""
+        """Wait up to `timeout_s` for the started jobs of the given partitions to finish.
+
+        Then cancel the jobs that are still unfinished.
+        """
         self.begin_drain(windows, timeout_s)
         try:
             with contextlib.suppress(TimeoutError):

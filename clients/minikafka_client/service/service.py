@@ -190,7 +190,7 @@ def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> 
 def check_subscription(
     group: str, topics: Collection[str], pattern: str | None, dead_letter_topic: str | None
 ) -> None:
-    """Raise ConfigError if the group or the topics are missing, or include the dead letters."""
+    """Raise ConfigError if a service lacks a group or topics, or reads its dead-letter topic."""
     compiled = topic_pattern(pattern)
     if not group or not (topics or compiled):
         raise ConfigError("a service needs a group, and topics or a pattern")

@@ -12,16 +12,19 @@ from minikafka_client.fetched import ConsumerRecord, TopicPartition
 from minikafka_client.service.work import Work
 
 Order: TypeAlias = Literal["key", "partition", "none"]
-"""Which records of a partition must be handled strictly in order."""
+"""The values of the `order` option, which selects the records of a partition that must be handled
+strictly in order.
+"""
 
 _MAX_BYTES: Final = 8 << 20
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Job(Work):
-    """A record's work within a partition window.
+    """The work on one record of a partition, with the record's position in the read order.
 
-    Jobs are numbered in the order in which they are read, because offsets can jump backwards.
+    Jobs are numbered in the order in which their records are read, because offsets can jump
+    backwards.
     """
 
     number: int
@@ -30,7 +33,10 @@ class Job(Work):
 
 
 class PartitionWindow:
-    """Decides which jobs of a partition may start, and which offset may be committed."""
+    """Tracks a partition's records from the oldest unfinished record to the last record read.
+
+    It decides which records may be handled next, and which offset may be committed.
+    """
 
     def __init__(self, topic_partition: TopicPartition, order: Order, max_records: int) -> None:
         self.topic_partition = topic_partition
@@ -51,7 +57,10 @@ class PartitionWindow:
 
     @property
     def fill(self) -> float:
-        """How full the window is. At 1 or more, the partition should be paused."""
+        """How full the window of pending records is, as a fraction of its limit.
+
+        At 1 or more, the partition should be paused.
+        """
         return max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
 
     @property

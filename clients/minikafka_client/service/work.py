@@ -21,12 +21,14 @@ class Work:
     """The event loop time at which the handler was first called for the record."""
     backoff: Backoff | None = None
     failure: ClientError | None = None
-    """The error that ended the attempts. Once it is set, only the dead letter remains to be
-    written.
+    """The error after which the handler is not called again for the record. Once it is set, the
+    record only needs to be written to the dead-letter topic.
     """
     trace: Context | None = None
     """The context variables inside the tracing span of the last attempt."""
     obstacle: str | None = None
     """The reason why the record is not finished yet, or None during its first attempt."""
     is_abandoned: bool = False
-    """Whether the service itself has cancelled the work, as opposed to the application."""
+    """Whether the task that handles the record was cancelled by the service and not by the
+    application.
+    """

@@ -39,10 +39,10 @@ class Acquired(NamedTuple):
 def read_acquired(
     topic_partition: TopicPartition, data: PartitionData, *, check_crcs: bool
 ) -> Acquired:
-    """Extract the acquired records from a response, which contains whole batches.
+    """Extract the acquired records from the whole record batches in a ShareFetch response.
 
-    Transaction markers and offsets that compaction has removed are acknowledged as gaps. Unreadable
-    records are released instead, because the broker would archive a gap.
+    Transaction markers and offsets that compaction has removed are acknowledged with the type
+    `GAP`. Unreadable records are released instead, because the broker never delivers a gap again.
     """
     ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
     lasts = [each.last_offset for each in ranges]
@@ -105,7 +105,10 @@ def _delivered(batch: FetchedBatch, counts: Mapping[int, int]) -> list[ShareReco
 
 
 def acknowledgement_ranges(types: Mapping[int, AcknowledgeType]) -> list[list[int]]:
-    """Return [first offset, last offset, type] for each run of one type, in offset order."""
+    """Merge consecutive offsets that have the same acknowledgement type into ranges.
+
+    Return [first offset, last offset, type] for each range, in offset order.
+    """
     ranges: list[list[int]] = []
     for offset, kind in sorted(types.items()):
         if ranges and ranges[-1][1:] == [offset - 1, kind]:

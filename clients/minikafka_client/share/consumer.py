@@ -137,7 +137,7 @@ class ShareConsumer(Generic[K, V]):
             self._runtime.reader.stop(drain=drain)
 
     async def close(self, timeout_ms: float | None = None) -> None:
-        """Stop all loops, send pending acknowledgements, leave the group and disconnect.
+        """Stop iterating, send pending acknowledgements, leave the group and disconnect.
 
         Records that are not acknowledged are released. A ClientError in these steps is only logged.
 
@@ -310,7 +310,10 @@ class ShareConsumer(Generic[K, V]):
 
     @property
     def problem(self) -> str | None:
-        """A description of heartbeats or fetches that have kept failing for seconds, or None."""
+        """A message about heartbeats or fetches that have been failing for several seconds.
+
+        The value is None if there is no such problem.
+        """
         return None if self._runtime is None else self._runtime.worker.trouble.problem
 
     def metrics(self) -> dict[str, float]:

@@ -42,7 +42,11 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                 await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _is_up(self, node_id: int, deadline: float) -> bool:
-        """Return whether a broker is reachable. An offline broker catches up before it serves."""
+        """Return whether a broker is reachable.
+
+        There is no need to wait for an offline broker, because it reads the latest configs before
+        it serves requests again.
+        """
         try:
             await self._cluster.channel(node_id, self._remaining(deadline))
         except NotConnected:

@@ -30,7 +30,7 @@ Acknowledgements: TypeAlias = dict[SharePartition, dict[int, AcknowledgeType]]
 
 @dataclass(slots=True, eq=False)
 class Held:
-    """A record that is acquired and not acknowledged."""
+    """A record that the share consumer has acquired and has not acknowledged yet."""
 
     record: ShareRecord
     partition: SharePartition
@@ -87,7 +87,11 @@ class Locks:
         return taken
 
     def take_renewals(self, now: float) -> list[Held]:
-        """Return all records whose locks may be renewed, so that later renewals coincide."""
+        """Return all records whose locks can still be renewed, and clear the renewal deadline.
+
+        Locks that are not due yet are included, so that all locks are due at the same time
+        afterwards.
+        """
         self.renewal_due = inf
         return [held for held, end in self._ends.items() if min(end, held.renew_until) > now]
 
@@ -128,7 +132,7 @@ class Holdings:
             locks.lock(held, now)
 
     def hand_out(self, now: float) -> Held | None:
-        """Return the oldest waiting record, or None.
+        """Return the oldest acquired record that the application has not received yet, or None.
 
         Records with expired locks are dropped, because another member may have acquired them.
         """
@@ -150,10 +154,10 @@ class Holdings:
         return self._held.get(record[:3])
 
     def acknowledge(self, held: Held, kind: AcknowledgeType, now: float) -> bool:
-        """Queue an acknowledgement and drop the record. Return False if its lock has expired.
+        """Queue an acknowledgement for a record, and stop tracking the record.
 
-        A late acknowledgement is not sent, because the leader would then also reject the others in
-        the request.
+        Return False if the record's lock has expired. The acknowledgement is then not sent, because
+        it would make the leader reject other acknowledgements in the same request too.
         """
         if in_time := held.locks.is_locked(held, now):
             held.locks.add_acknowledgement(held.partition, held.record.offset, kind)

@@ -35,8 +35,8 @@ _DROPPED: Final = (
     ErrorCode.GROUP_ID_NOT_FOUND,
 )
 _FIRST_INTERVAL_S: Final = 0.05
-"""Heartbeats start at this short interval, because a new group gets its partitions shortly after
-the first member joins.
+"""The interval between a member's first heartbeats. It is short, because a new group gets its
+partitions shortly after the first member joins.
 """
 _HEARTBEAT_TIMEOUT_S: Final = 10.0
 _NO_PARTITIONS_AFTER_S: Final = 15.0

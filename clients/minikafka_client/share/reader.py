@@ -21,7 +21,10 @@ from minikafka_client.share.worker import Worker
 
 
 class ShareReader:
-    """Serves the reads of any number of tasks. `sessions` is a live view of the share sessions."""
+    """Returns a share consumer's records to any number of reading tasks.
+
+    `sessions` is a view of the consumer's share sessions, which reflects later changes.
+    """
 
     def __init__(self, worker: Worker, sessions: Collection[ShareSession]) -> None:
         self._worker = worker
@@ -46,7 +49,7 @@ class ShareReader:
         call_in_loop(self._loop, self._worker.readable.set)
 
     def close(self) -> None:
-        """Stop all loops and make later reads raise Closed."""
+        """Stop all `async for` loops over the consumer, and make later reads raise Closed."""
         self._is_closed = True
         self.stop(drain=False)
 

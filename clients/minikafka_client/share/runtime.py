@@ -28,7 +28,9 @@ from minikafka_client.share.worker import Worker
 logger = logging.getLogger(__name__)
 
 _RECHECK_INTERVAL_S: Final = 1.0
-"""How often the leaders are rechecked. A hanging leader is replaced without any response."""
+"""How often the consumer rechecks which brokers lead its partitions. When an unresponsive leader is
+replaced, no response arrives that would notify the consumer.
+"""
 _REFRESH_EVERY_S: Final = 5.0
 
 
@@ -108,7 +110,10 @@ class ShareRuntime:
             await worker.routing_due.wait(_RECHECK_INTERVAL_S if is_settled else retry_s)
 
     def _route(self) -> bool:
-        """Give each assigned partition to its leader's session. Return whether all were routed."""
+        """Add each assigned partition to the share session with the partition's leader.
+
+        Return whether this was possible for all partitions.
+        """
         cluster, worker = self.cluster, self.worker
         assigned, now = self._assigned(), worker.now()
         self.assignment = sorted(each.topic_partition for each in assigned)

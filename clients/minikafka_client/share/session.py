@@ -33,14 +33,18 @@ _OPEN_EPOCH: Final = 0
 _CLOSE_EPOCH: Final = -1
 _LAST_EPOCH: Final = 2**31 - 1
 _LINGER_S: Final = 0.05
-"""How long acknowledgements wait to be sent along with a fetch. Each separate request costs the
-broker a write.
+"""How long acknowledgements wait for a ShareFetch request that can carry them. Sending them in a
+separate request costs the broker an additional write.
 """
 _FIRST_WAIT_S: Final = 0.25
 
 
 class ShareSession:
-    """Holds a share session's epoch, its locks, and the partitions that the broker has in it."""
+    """A share session with one broker.
+
+    It holds the session epoch, the record locks, and the partitions that the broker has registered
+    for the session.
+    """
 
     def __init__(self, worker: Worker, node_id: int) -> None:
         self.due = Wakeup()
@@ -60,7 +64,10 @@ class ShareSession:
 
     @property
     def unanswered(self) -> list[Acknowledgements]:
-        """The pending and in-flight acknowledgements. Each dict is emptied when it is answered."""
+        """The acknowledgements that are waiting to be sent or waiting for a response.
+
+        Each dict is emptied when the broker responds to its acknowledgements.
+        """
         return [each for each in (self._in_flight, self.locks.pending) if each]
 
     def flush(self) -> None:

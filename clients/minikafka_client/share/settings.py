@@ -10,7 +10,9 @@ from minikafka_client.errors import ConfigError
 from minikafka_client.serialization.records import RecordDeserializer
 
 ACKNOWLEDGEMENT_MODES: Final = {"implicit": True, "explicit": False}
-"""For each mode, whether a loop accepts a record when it moves on to the next."""
+"""For each value of the `acknowledgement` option, whether an `async for` loop accepts a record
+automatically when it moves on to the next record.
+"""
 ACQUIRE_MODES: Final = {"batch_optimized": 0, "record_limit": 1}
 """The protocol value of each acquire mode (KIP-1206)."""
 

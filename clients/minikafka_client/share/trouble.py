@@ -9,8 +9,8 @@ from typing import Final
 logger = logging.getLogger(__name__)
 
 _WARN_AFTER_S: Final = 3.0
-"""An operation must fail for this long to be reported, because a leader or coordinator change makes
-requests fail briefly.
+"""How long an operation must keep failing before it is reported. Brief failures are normal when a
+leader or a coordinator changes.
 """
 
 

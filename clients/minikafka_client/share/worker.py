@@ -19,7 +19,11 @@ logger = logging.getLogger(__name__)
 
 
 class Worker:
-    """Holds the acquired records, the readers' demand for more, and the errors so far."""
+    """The state that a share consumer's sessions and reading tasks have in common.
+
+    It holds the acquired records, the number of records that the tasks are waiting for, and the
+    errors that have occurred.
+    """
 
     def __init__(self, cluster: Cluster, settings: ShareSettings) -> None:
         self.cluster = cluster
@@ -28,7 +32,7 @@ class Worker:
         self.holdings = Holdings(settings.max_hold_ms / 1000)
         self.readable = asyncio.Event()
         self.answered = asyncio.Event()
-        """An event that is set after each response to acknowledgements."""
+        """An event that is set whenever a broker has responded to acknowledgements."""
         self.routing_due = Wakeup()
         self.errors = ErrorQueue(self.readable.set)
         self.trouble = FailureTracker(settings.group, self.now)
