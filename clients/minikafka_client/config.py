@@ -96,7 +96,9 @@ class ClientConfig(NamedTuple):
             raise ConfigError(f"client_id is {options['client_id']!r}, but must be a string")
         tracer = options.get("tracer")
         if isinstance(tracer, type) or not isinstance(tracer, Tracer | None):
-            raise ConfigError(f"tracer is {tracer!r}: pass an object such as W3CTracer()")
+            raise ConfigError(
+                f"tracer is {tracer!r}, but must be a tracer object such as W3CTracer()"
+            )
         security = Security.of(cast("SecurityOptions", options))
         others = {k: v for k, v in options.items() if k not in SecurityOptions.__annotations__}
         return cls(parse_bootstrap(bootstrap), security=security, **others)

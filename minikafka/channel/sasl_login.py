@@ -27,7 +27,9 @@ class MechanismNotEnabled(AuthenticationFailed):
 
     def __init__(self, mechanism: str, enabled: list[str]) -> None:
         self.enabled = ", ".join(sorted(enabled))
-        super().__init__(f"{mechanism} is not enabled there, only {self.enabled}")
+        super().__init__(
+            f"{mechanism} is not enabled on this listener, which offers only {self.enabled}"
+        )
 
 
 class CredentialsRejected(AuthenticationFailed):

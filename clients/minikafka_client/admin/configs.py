@@ -174,7 +174,9 @@ class ConfigAdmin(AdminCalls):
 
         def request(version: int) -> list_config_resources.ListConfigResourcesRequest:
             if version == 0 and set(kinds) != {ResourceType.CLIENT_METRICS}:
-                raise unsupported("ListConfigResources", "version 0 can list only CLIENT_METRICS")
+                raise unsupported(
+                    "ListConfigResources", "it can list only resources of type CLIENT_METRICS"
+                )
             types: list[int] = list(kinds) if version else []
             return list_config_resources.ListConfigResourcesRequest(resource_types=types)
 

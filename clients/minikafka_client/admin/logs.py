@@ -126,7 +126,9 @@ def _partition(answer: FetchResponse, where: str) -> PartitionData:
 def _batches(data: PartitionData, last_stable_offset: int) -> list[StoredBatch]:
     """Split fetched data into classified batches. Raise CorruptRecordError for a damaged batch."""
     view = data.records or memoryview(b"")
-    assert isinstance(view, memoryview), "decoded records are a view of the response"
+    assert isinstance(view, memoryview), (
+        "the records of a decoded Fetch response must be a memoryview"
+    )
     aborted = AbortedTransactions(data.aborted_transactions or ())
     batches = []
     for at, header in walk(view):

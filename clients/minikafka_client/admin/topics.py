@@ -145,7 +145,10 @@ class TopicAdmin(AdminCalls):
         (result,) = (await cluster.ask(node, request, DescribeConfigsResponse, deadline)).results
         values = {each.name: each.value for each in result.configs}
         if not all(map(values.get, _DEFAULTS.values())):
-            what = "it does not report its defaults: pass partitions and replication_factor"
+            what = (
+                "it does not report its defaults for new topics, so pass partitions and "
+                "replication_factor"
+            )
             raise unsupported("CreateTopics", what)
         partitions, factor = (
             int(values[key] or 0) if getattr(topic, field) == -1 else getattr(topic, field)

@@ -241,7 +241,7 @@ class Cluster:
                 async with asyncio.timeout_at(deadline):
                     await self._updater.fetch(wanted, deadline, create=create)
             except TimeoutError as error:
-                text = f"no metadata in {timeout_s:.3g} s"
+                text = f"no metadata was received from any broker in {timeout_s:.3g} s"
                 raise Timeout(self.explain(text, sorted(wanted or ()))) from error
 
         await self.retry(attempt, deadline)

@@ -238,6 +238,6 @@ class MetadataUpdater:
             deadline = self._loop.time() + self._config.request_timeout_s
             await self._fetch_from(node_id, topics, deadline)
         except ClientError as error:
-            logger.debug("no metadata from broker %s: %s", node_id, error)
+            logger.debug("could not fetch metadata from broker %s: %s", node_id, error)
             return False
         return True

@@ -319,7 +319,11 @@ class OffsetCommitter:
             )
             if not is_stored and (dropped.is_explicit or not is_deleted):
                 refused.append(topic_partition)
-        return [self._not_owned(refused, "the new owner gets the records again")] if refused else []
+        return (
+            [self._not_owned(refused, "the new owner will receive the uncommitted records again")]
+            if refused
+            else []
+        )
 
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
         """Discard an offset that cannot be committed because its topic was deleted.

@@ -27,7 +27,9 @@ def buffer_records(
     view = data.records
     if not view:
         return 0
-    assert isinstance(view, memoryview), "decoded records are a view of the response"
+    assert isinstance(view, memoryview), (
+        "the records of a decoded Fetch response must be a memoryview"
+    )
     aborted = None
     if read_committed and data.aborted_transactions:
         aborted = AbortedTransactions(data.aborted_transactions)

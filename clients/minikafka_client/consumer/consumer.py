@@ -629,7 +629,7 @@ class Consumer(Generic[K, V]):
     @property
     def _open(self) -> ConsumerRuntime:
         if self._runtime is None or self._runtime.cluster.closed:
-            raise Closed("the consumer is closed, or not started")
+            raise Closed("the consumer is closed or has not been started")
         return self._runtime
 
     def _deadline(self, timeout_ms: float | None) -> float:

@@ -105,7 +105,7 @@ class Fetcher:
                     node_id = nearest if nearest in self._cluster.nodes else leader
                     by_node.setdefault(node_id, []).append(state)
                     continue
-                self._back_off(state, "it has no leader")
+                self._back_off(state, "the partition has no leader")
             wake_at = min(wake_at, state.retry_at)
         return by_node, wake_at
 
@@ -225,7 +225,7 @@ class Fetcher:
         elif data.preferred_read_replica in self._cluster.nodes:
             self._nearest.advise(state.topic_partition, data.preferred_read_replica)
         elif data.preferred_read_replica != NO_NODE:
-            self._back_off(state, "its preferred replica is unknown")
+            self._back_off(state, "the partition's preferred read replica is not a known broker")
         else:
             self._buffer(state, data)
         if state.error is not None:

@@ -71,7 +71,9 @@ class Leases:
         """Record that the running task is processing a part of the partition's current batch."""
         task = asyncio.current_task()
         assert task is not None, "a consumer must be read from an asyncio task"
-        assert state.current is not None, "a lease needs a current batch"
+        assert state.current is not None, (
+            "the partition must have a current batch before its records are leased"
+        )
         state.was_read = state.has_unsent_input = True
         lease = Lease(task, state, state.version, state.current, offset, count, now, object())
         _TOKEN.set(lease.token)

@@ -102,7 +102,7 @@ class ConsumerRuntime:
                     min(deadline, cluster.deadline(_END_OFFSETS_TIMEOUT_S))
                 )
             if self._closing is not None:
-                raise Closed("the consumer was closed while it started")
+                raise Closed("the consumer was closed while it was starting")
             self._spawn_tasks()
         except BaseException:
             await self._disconnect()
@@ -116,7 +116,8 @@ class ConsumerRuntime:
             await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
         except Timeout as error:
             logger.warning(
-                "some end offsets are unknown; those partitions will start at their end once "
+                "some end offsets are unknown; the consumer will start at the end of those "
+                "partitions once "
                 "they are reachable: %s",
                 error,
             )
@@ -156,7 +157,8 @@ class ConsumerRuntime:
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
         if self._settings.is_member:
             raise ConfigError(
-                "the group assigns partitions: pass topics or call assign(), not both"
+                "the group assigns partitions to this consumer: either pass topics or call "
+                "assign(), not both"
             )
         for topic_partition, state in list(self.subscriptions.assigned.items()):
             if topic_partition not in offsets:
@@ -257,7 +259,7 @@ class ConsumerRuntime:
         if self._committer is not None:
             text = (
                 f"group {self._settings.group_id}: the consumer closed before it had committed "
-                "and left"
+                "its offsets and left the group"
             )
             logger.warning("%s", self.cluster.explain(text))
         return None

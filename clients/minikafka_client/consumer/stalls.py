@@ -65,17 +65,24 @@ def _obstacle(state: PartitionState, now: float) -> tuple[str, bool] | None:
     Return None if nothing blocks the partition.
     """
     if state.held:
-        return "on_assigned has not succeeded, or the partition is being revoked", False
+        return (
+            "the on_assigned hook has not succeeded yet, or the partition is being revoked",
+            False,
+        )
     if state.is_preparing:
-        return "a deserializer is preparing its records", False
+        return (
+            "a deserializer is still fetching the schemas or other data that it needs for this "
+            "partition's records",
+            False,
+        )
     if state.paused or state.records or state.batches:
         return None
     if state.fetch_offset < 0:
         return "the start offset cannot be looked up", True
     if state.fetch_failure is not None:
-        return f"it cannot be fetched: {state.fetch_failure}", True
+        return f"the partition cannot be fetched: {state.fetch_failure}", True
     if state.lag or now > state.response_due + _LATE_S:
-        return "its broker sends no records", False
+        return "the broker sends no records for this partition", False
     if state.end_offset < state.high_watermark:
-        return "a transaction is open", False
+        return "a transaction is open, and the consumer must wait for it to end", False
     return None

@@ -118,7 +118,8 @@ class TopicTracker:
             await ask_leaders(self._cluster, asked, found, deadline, isolation_level)
         except ClientError as error:
             logger.info(
-                "some end offsets are unknown; those partitions will start at their end when "
+                "some end offsets are unknown; the consumer will start at the end of those "
+                "partitions when "
                 "they are assigned: %s",
                 error,
             )

@@ -152,7 +152,7 @@ class Membership(ABC):
         elif not error.retriable:
             raise error
         elif self._session_end is not None and self._cluster.deadline(0) > self._session_end:
-            self._fence(error, "the coordinator has not answered for a whole session")
+            self._fence(error, "the coordinator has not answered for a whole session timeout")
 
     def _fence(self, cause: ClientError, reason: str) -> None:
         logger.warning(

@@ -57,7 +57,10 @@ OF_SHARE_CONSUMERS: Final[Mapping[str, str]] = {
     "share_auto_offset_reset": "start",
 }
 
-_CONVERT_TO_PEM: Final = "convert the store to PEM and use ssl_cafile, ssl_certfile and ssl_keyfile"
+_CONVERT_TO_PEM: Final = (
+    "Java keystores and truststores are not supported: convert the store to PEM and use "
+    "ssl_cafile, ssl_certfile and ssl_keyfile"
+)
 
 
 def _pem_only(store_type: Any) -> dict[str, Any]:
@@ -83,21 +86,31 @@ maps to a function that returns the equivalent SDK options.
 """
 
 _ADVICE: Final = {
-    "retries message_send_max_retries": "records are retried until delivery_timeout_ms",
+    "retries message_send_max_retries": (
+        "records are retried until delivery_timeout_ms expires, so set that option instead"
+    ),
     "max_block_ms": "send() never blocks; await ready(timeout_ms) waits for buffer space",
     "batch_num_messages": "batches are limited by batch_bytes",
     "queue_buffering_max_messages": "the buffer is limited by buffer_bytes",
-    "partitioner_class": "pass a function as partitioner",
+    "partitioner_class": "pass a function as the partitioner option instead",
     "on_delivery dr_cb": "await the result of send(), or use on_failure",
     "max_poll_records": "iterate over the consumer, or over batches()",
-    "max_poll_interval_ms": "there is no poll(); a rebalance waits for rebalance_timeout_ms",
+    "max_poll_interval_ms": (
+        "the consumer has no poll() method; use rebalance_timeout_ms to limit how long a "
+        "rebalance waits"
+    ),
     "consumer_timeout_ms": "iterate over records(timeout_ms)",
     "enable_auto_offset_store": "only finished records are committed; see auto_commit_ms",
-    "enable_partition_eof": "lag() is 0 at the end of a partition",
-    "topic topics": "a consumer's topics follow its bootstrap servers: Consumer(servers, *topics)",
+    "enable_partition_eof": "call lag() instead, which returns 0 at the end of a partition",
+    "topic topics": (
+        "a consumer's topics are the positional arguments that follow its bootstrap servers: "
+        "Consumer(servers, *topics)"
+    ),
     "on_commit": "await commit()",
     "stats_cb statistics_interval_ms metric_reporters": "call metrics()",
-    "error_cb logger log_level debug": "errors are raised; the logger is minikafka_client",
+    "error_cb logger log_level debug": (
+        "the client raises errors as exceptions, and logs to the Python logger 'minikafka_client'"
+    ),
     "interceptor_classes": "use tracer",
     "oauth_cb sasl_oauth_token_provider sasl_login_callback_handler_class": (
         "pass a function as sasl_token_provider"
@@ -107,19 +120,26 @@ _ADVICE: Final = {
     ),
     "ssl_truststore_password ssl_keystore_password": _CONVERT_TO_PEM,
     "ssl_certificate_pem ssl_key_pem ssl_keystore_certificate_chain ssl_keystore_key": (
-        "Python reads them from files only: use ssl_certfile and ssl_keyfile"
+        "Python reads client certificates and keys only from files: use ssl_certfile and "
+        "ssl_keyfile"
     ),
     "enable_ssl_certificate_verification ssl_ciphers": "pass an SSLContext as ssl",
     "ssl_cipher_suites ssl_crlfile ssl_crl_location": "pass an SSLContext as ssl",
-    "schema_registry_url": "pass it to SchemaRegistry",
-    "api_version api_version_request": "leave it out, versions are negotiated",
-    "loop": "leave it out, the running loop is used",
+    "schema_registry_url": "pass the URL to SchemaRegistry instead",
+    "api_version api_version_request": (
+        "remove this option, because the client negotiates API versions with each broker"
+    ),
+    "loop": "remove this option, because the client uses the running event loop",
     "socket_options": "see socket_keepalive_enable; TCP_NODELAY is always set",
-    "socket_nagle_disable": "leave it out, TCP_NODELAY is always set",
-    "socket_connection_setup_timeout_max_ms": "use connect_timeout_ms, which does not grow",
-    "client_dns_lookup broker_address_family": "leave it out, all addresses of a host are tried",
+    "socket_nagle_disable": "remove this option, because TCP_NODELAY is always set",
+    "socket_connection_setup_timeout_max_ms": (
+        "use connect_timeout_ms, which is the same for every connection attempt"
+    ),
+    "client_dns_lookup broker_address_family": (
+        "remove this option, because the client tries all IP addresses of a host"
+    ),
     "send_buffer_bytes receive_buffer_bytes socket_send_buffer_bytes socket_receive_buffer_bytes": (
-        "leave it out, the system sizes socket buffers"
+        "remove this option, because the operating system chooses the socket buffer sizes"
     ),
 }
 REFUSED: Final[Mapping[str, str]] = {

@@ -26,7 +26,10 @@ def translate_call(
             raise ConfigError("the bootstrap servers are given twice")
         arguments = (translated.pop("bootstrap"), *arguments)
     elif has_mapping or not arguments:
-        raise ConfigError("no bootstrap server: pass 'host:port' first, or bootstrap.servers")
+        raise ConfigError(
+            "no bootstrap server was given: pass 'host:port' as the first argument, or set "
+            "bootstrap.servers"
+        )
     return arguments, translated
 
 

@@ -39,7 +39,10 @@ def offset_reset(value: Any) -> str:
     """Convert `auto.offset.reset`, including librdkafka's synonyms, to a `start` value."""
     start = _OFFSET_RESETS.get(str(value).lower())
     if start is None:
-        raise ValueError("use start='earliest' or 'latest', and on_out_of_range='error' to fail")
+        raise ValueError(
+            "use start='earliest' or start='latest'; to get an error for an offset that is out "
+            "of range, also pass on_out_of_range='error'"
+        )
     return start
 
 
@@ -69,7 +72,10 @@ def jaas_credentials(value: Any) -> dict[str, str]:
         for name, *spellings in re.findall(_JAAS_OPTION, str(value))
     }
     if fields.keys() != {"username", "password"}:
-        raise ValueError("only username and password are read; for tokens use sasl_token_provider")
+        raise ValueError(
+            "the value must contain only username and password; to authenticate with a token, "
+            "use sasl_token_provider"
+        )
     return {"sasl_username": fields["username"], "sasl_password": fields["password"]}
 
 

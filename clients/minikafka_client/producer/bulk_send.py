@@ -96,7 +96,7 @@ class BulkSend:
             # them.
             self._pipeline.accumulator.close_batches(self._topic)
             count = sum(each.record_count for each in self._sent)
-            text = f"{self._topic}: {count} of {len(values)} records acknowledged in time"
+            text = f"{self._topic}: only {count} of {len(values)} records were acknowledged in time"
             if self._spans and (cause := self._spans[0].batch.last_error) is not None:
                 text += f"; last error: {cause}"
             raise DeliveryTimeout(self._pipeline.cluster.explain(text, [self._topic])) from error

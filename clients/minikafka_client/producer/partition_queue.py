@@ -138,7 +138,7 @@ class PartitionQueue:
 
     def restart(self, producer: ProducerIdAndEpoch) -> None:
         """Switch to a new producer id or epoch, and restart the sequence numbers at 0."""
-        assert not self.in_flight, "a batch in flight may be written under its old number"
+        assert not self.in_flight, "sequence numbers must not restart while a batch is in flight"
         self.producer = producer
         self.has_gap = self.sequence_rejected = False
         self._next_sequence = 0

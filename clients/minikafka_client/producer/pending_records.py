@@ -160,7 +160,10 @@ class PendingRecords:
         if self.backlogs.get(name) is backlog:
             del self.backlogs[name]
             for group in backlog:
-                error = ClientError(f"{name}: the task that prepares the topic was interrupted")
+                error = ClientError(
+                    f"{name}: the task that fetches the topic's metadata and sets up its "
+                    "serializers was interrupted"
+                )
                 self._incomplete.complete(group, error)
 
     async def _prepare(self, group: _PendingGroup) -> TopicQueues:

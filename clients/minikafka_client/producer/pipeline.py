@@ -87,7 +87,7 @@ class Pipeline:
             await cluster.start(cluster.config.connect_timeout_s)
             await self._admission.start(deadline)
             if self._closed is not None:
-                raise Closed("the producer was closed while it started")
+                raise Closed("the producer was closed while it was starting")
         except BaseException:
             await cluster.close()
             raise
@@ -126,7 +126,8 @@ class Pipeline:
                     await self.sender.wait_until_read()
             except TimeoutError:
                 logger.warning(
-                    "the producer is closing before its brokers have confirmed everything"
+                    "the producer is closing before its brokers have confirmed that they "
+                    "received all records"
                 )
 
     # --- records

@@ -194,7 +194,9 @@ class Sender:
 
     def _send(self, leader: int, batches: _Batches) -> None:
         channel = self._cluster.connected(leader)
-        assert channel is not None, "_is_ready has just checked the connection"
+        assert channel is not None, (
+            "the connection must be open, because _is_ready() has just checked it"
+        )
         try:
             version = channel.version_of(ApiKey.PRODUCE, self._admission.produce_at_most)
         except UnsupportedApi as error:

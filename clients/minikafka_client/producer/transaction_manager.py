@@ -184,7 +184,10 @@ class TransactionManager:
             self._raise_if_fatal()
             raise self._aborted(transaction)
         self._in_doubt[asyncio.current_task()] = transaction
-        reason = self._fatal or "no answer in time; call commit_transaction() to wait again"
+        reason = (
+            self._fatal
+            or "the coordinator did not answer in time; call commit_transaction() to wait again"
+        )
         text = f"{self._name} may or may not be committed: {reason}"
         raise TransactionOutcomeUnknown(self._cluster.explain(text)) from self._fatal
 
@@ -217,7 +220,9 @@ class TransactionManager:
     def abort_soon(self) -> None:
         """Abort the open transaction without waiting."""
         if self._latest is not None:
-            self._start_abort(self._latest, TransactionAborted("the application aborted it"))
+            self._start_abort(
+                self._latest, TransactionAborted("the application aborted the transaction")
+            )
 
     # --- failures
 
@@ -249,7 +254,7 @@ class TransactionManager:
         cause = transaction.failure
         text = f"{self._name} is aborted: {cause}"
         if isinstance(cause, BrokerError) and cause.code in (*STALE_EPOCH, *NOT_COMMITTED):
-            text += " (was it open for longer than transaction_timeout_ms?)"
+            text += " (was the transaction open for longer than transaction_timeout_ms?)"
         error = TransactionAborted(text)
         error.__cause__ = cause
         return error

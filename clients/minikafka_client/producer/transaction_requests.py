@@ -193,7 +193,8 @@ class TransactionRequests:
             self._has_warned = True
             logger.warning(
                 "group %s: a broker before Kafka 2.5 accepts a transaction's offsets from former "
-                "members too (KIP-447): only transactional_id fences them",
+                "members too (KIP-447): such members are fenced only through their "
+                "transactional_id",
                 group.group_id,
             )
         return GroupMetadata(group.group_id, -1, "", None)

@@ -35,7 +35,10 @@ class Limits:
         """Count a zero-byte array item, and raise ValueError above the limit."""
         self._empty_items += 1
         if self._empty_items > EMPTY_ITEMS_MAX:
-            raise ValueError(f"more than {EMPTY_ITEMS_MAX} array items that take no bytes")
+            raise ValueError(
+                f"the payload has more than {EMPTY_ITEMS_MAX} array items that are encoded in "
+                "zero bytes"
+            )
 
     def descend(self, _: None) -> None:
         """Enter a recursively nested record, and raise ValueError above the depth limit."""
@@ -79,7 +82,7 @@ class _Branches(list[Any]):
 
     def __getitem__(self, index: Any) -> Any:
         if not 0 <= index < list.__len__(self):
-            raise ValueError(f"a union has no branch {index}")
+            raise ValueError(f"the payload selects union branch {index}, which does not exist")
         return list.__getitem__(self, index)
 
 

@@ -74,7 +74,9 @@ class Field:
         or if it does not match the field's type.
         """
         if "default" not in self.attributes:
-            raise ValueError(f"no value and no default for {self.name}")
+            raise ValueError(
+                f"the field is missing: there is no value and no default for {self.name}"
+            )
         return _from_json(self.type, self.attributes["default"])
 
 

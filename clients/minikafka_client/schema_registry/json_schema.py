@@ -103,7 +103,10 @@ def _validating_parser(writer: ResolvedSchema) -> Decode:
         try:
             error = best_match(validator.iter_errors(document))
         except Unresolvable as missing:
-            text = f"$ref {missing.ref} is not in the schema or its references; none is downloaded"
+            text = (
+                f"$ref {missing.ref} is not in the schema or its references; none is downloaded, "
+                "because the client does not fetch schemas from URLs"
+            )
             raise ValueError(text) from None
         if error is not None:
             raise ValueError(f"{error.json_path}: {error.message}")

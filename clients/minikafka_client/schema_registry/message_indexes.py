@@ -51,7 +51,7 @@ def write_indexes(indexes: Indexes) -> bytes:
 
 def read_indexes(payload: bytes) -> tuple[Indexes, bytes]:
     """Split a payload into its message indexes and its message. Raise ValueError if malformed."""
-    refusal = "no message indexes: not written by a Protobuf serializer"
+    refusal = "the payload has no message indexes, so it was not written by a Protobuf serializer"
     indexes = []
     try:
         count, position = read_varint(payload, 0)

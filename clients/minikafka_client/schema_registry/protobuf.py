@@ -229,7 +229,10 @@ class ProtobufDeserializer(FramedDeserializer[M]):
                 needed.
         """
         if self._by_name is not None:
-            raise ConfigError("with a registry, call prepare and deserialize")
+            raise ConfigError(
+                "a deserializer that uses a registry cannot be called directly: call prepare() "
+                "and then deserialize()"
+            )
         indexes, encoded = read_indexes(unframe(data)[1])
         message = self._message_type.FromString(encoded)
         if indexes in self._other_names:
@@ -241,7 +244,7 @@ class ProtobufDeserializer(FramedDeserializer[M]):
         text = f"a record read as {message.DESCRIPTOR.full_name} names the type {name}"
         other: Any = message.DESCRIPTOR.file.pool.FindMessageTypeByName(name)
         if len(UnknownFieldSet(message)) and _fits(GetMessageClass(other), encoded):
-            raise ValueError(f"{text}, and has its fields")
+            raise ValueError(f"{text}, and has its fields, so it was probably written as that type")
         if indexes not in self._warned:
             self._warned.add(indexes)
             logger.warning("%s: pass registry= to have the type checked", text)

@@ -118,7 +118,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         if decode is None or not head:
             schema_id, _ = unframe(data)
             miss = self._misses.get((context, head))
-            reason = "it has not been fetched" if miss is None else miss.reason
+            reason = "prepare() has not fetched this schema" if miss is None else miss.reason
             raise ValueError(f"schema id {schema_id} is unknown: {reason}")
         decoded: T = decode(data[len(head) :])
         return decoded if self._from_dict is None else self._from_dict(decoded)
@@ -154,7 +154,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         An invalid schema therefore fails only the records that were written with it.
         """
         if (written_as := writer.schema.schema_type) != self._schema_type:
-            return refusal(f"it was written as {written_as}, not as {self._schema_type}")
+            return refusal(f"the record was written as {written_as}, not as {self._schema_type}")
         compiled = cache(partial(self._compile, writer))
         return lambda payload: compiled()(payload)
 

@@ -38,7 +38,10 @@ def unframe(data: bytes) -> tuple[SchemaId, bytes]:
     """Split data into its schema id and its payload. Raise ValueError if it has no prefix."""
     head = prefix_of(data)
     if not head:
-        raise ValueError("no magic byte and schema id: not written by a Schema Registry serializer")
+        raise ValueError(
+            "the data has no magic byte and schema id, so it was not written by a Schema "
+            "Registry serializer"
+        )
     return UUID(bytes=head[1:]) if head[0] else int.from_bytes(head), data[len(head) :]
 
 

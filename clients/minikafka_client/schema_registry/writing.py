@@ -132,7 +132,9 @@ class DocumentSerializer(Serializer[T]):
         self._to_dict = to_dict
         self._schema = None if schema is None else as_schema(schema, self._schema_type)
         if self._schema is None and not self._registration.uses_latest:
-            raise ConfigError("pass a schema, or use_latest_version=True")
+            raise ConfigError(
+                "the serializer has no schema: pass a schema, or use_latest_version=True"
+            )
         if self._schema is not None and not self._schema.references:
             try:
                 self._check(self._schema)

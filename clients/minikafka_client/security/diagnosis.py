@@ -9,14 +9,26 @@ from minikafka_client.errors import NotConnected, TlsError
 
 _ADVICE: Final = {
     (2, 7, 18, 19, 20, 21): (
-        "it must be signed by a CA in ssl_cafile, or by an intermediate that the broker sends"
+        "the certificate must be signed by a CA in ssl_cafile, or by an intermediate that the "
+        "broker sends"
     ),
     (9, 10): "check the dates of the certificate and its CAs, and this machine's clock",
-    (24, 25, 32, 79): "one of its issuers is not allowed to sign certificates",
-    (26,): "its key usages do not allow serverAuth",
-    (62, 64): "connect by a name that it lists, or see ssl_check_hostname",
-    (66, 67, 68): "it and its CAs need keys of 2048 bits (RSA) and signatures by SHA-256 or better",
-    tuple(range(80, 95)): "the SSLContext passed as ssl has VERIFY_X509_STRICT",
+    (24, 25, 32, 79): "one of the certificate's issuers is not allowed to sign certificates",
+    (26,): "the certificate's key usages do not allow serverAuth",
+    (
+        62,
+        64,
+    ): "the certificate is not valid for this host: connect by a name that it lists, or see "
+    "ssl_check_hostname",
+    (
+        66,
+        67,
+        68,
+    ): "the certificate and its CAs need keys of at least 2048 bits (for RSA) and signatures "
+    "that use SHA-256 or better",
+    tuple(
+        range(80, 95)
+    ): "the SSLContext in the ssl option has VERIFY_X509_STRICT set, which enables stricter checks",
 }
 """The advice for each of OpenSSL's certificate verification errors, by `X509_V_ERR_` code. Other
 codes are reported with OpenSSL's text only.
@@ -40,8 +52,13 @@ def diagnose(
         return NotConnected("connection refused")
     if uses_tls and isinstance(cause, ConnectionError | ConnectionLost | ssl.SSLEOFError):
         if isinstance(error.__cause__, ConnectionLost):
-            return NotConnected("closed after the TLS handshake (is ssl_certfile set and trusted?)")
-        return NotConnected("closed during the TLS handshake (does this listener use TLS?)")
+            return NotConnected(
+                "the connection was closed after the TLS handshake (is ssl_certfile set and "
+                "trusted?)"
+            )
+        return NotConnected(
+            "the connection was closed during the TLS handshake (does this listener use TLS?)"
+        )
     return NotConnected(str(error).replace(f"{address[0]}:{address[1]}: ", ""))
 
 

@@ -132,7 +132,10 @@ def tls_context(options: TlsOptions) -> SSLContext:
         raise ConfigError(f"ssl is {ready!r}: pass an SSLContext, or a file as ssl_cafile")
     if isinstance(ready, SSLContext):
         if any(map(options.get, _TLS_FILES)):
-            raise ConfigError("pass either ssl or ssl_cafile, ssl_certfile and ssl_keyfile")
+            raise ConfigError(
+                "pass either an SSLContext as ssl, or the files ssl_cafile, ssl_certfile and "
+                "ssl_keyfile, but not both"
+            )
         return ready
     certfile, keyfile = options.get("ssl_certfile"), options.get("ssl_keyfile")
     if keyfile and not certfile:
@@ -150,7 +153,9 @@ def tls_context(options: TlsOptions) -> SSLContext:
         except OSError as error:
             reason = error.strerror
             if isinstance(error, SSLError):
-                reason = "not a matching PEM certificate and key, or ssl_password is wrong"
+                reason = (
+                    "the files are not a matching PEM certificate and key, or ssl_password is wrong"
+                )
             raise ConfigError(
                 f"ssl_certfile {certfile}, ssl_keyfile {keyfile}: {reason}"
             ) from error
@@ -167,7 +172,7 @@ def _context_with_cas(location: str | PathLike[str] | None, pem: str | None) -> 
     try:
         return create_default_context(cafile=cafile, capath=capath, cadata=der)
     except OSError as error:
-        reason = "not in PEM format" if isinstance(error, SSLError) else error.strerror
+        reason = "the file is not in PEM format" if isinstance(error, SSLError) else error.strerror
         raise ConfigError(f"ssl_cafile {location}: {reason}") from error
 
 

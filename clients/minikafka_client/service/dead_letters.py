@@ -119,7 +119,7 @@ class DeadLetters:
             code,
             self.topic,
             f"the dead letter of {_origin(record)} is too large even when compressed: "
-            f"give this topic the max.message.bytes of {record.topic} or more, "
+            f"give the dead-letter topic the max.message.bytes of {record.topic} or more, "
             "and check max_request_bytes",
         )
 

@@ -184,7 +184,7 @@ class ServiceLoop(ABC):
         if self._stopping.is_set():
             self._begin_drain(0)
         else:
-            logger.info("stopping: finishing the records in progress")
+            logger.info("the service is stopping, and will first finish the records in progress")
             self.stop()
 
     def _fail(self, task_name: str, failure: BaseException) -> None:

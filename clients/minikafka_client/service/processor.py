@@ -245,9 +245,15 @@ class RecordProcessor:
             failure.add_note("Pass dead_letter_topic= to set such records aside and continue.")
             raise failure
         cause = failure.__cause__ or failure
-        job.obstacle = f"its dead letter is not written to {self.dead_letters.topic} yet"
+        job.obstacle = (
+            "the record has failed, and its dead letter is not written to "
+            f"{self.dead_letters.topic} yet"
+        )
         await self.dead_letters.send(job.record, job.attempts, cause, job.trace or copy_context())
         self._dead.value += 1
         logger.error(
-            "moved to %s after a failure: %s", self.dead_letters.topic, failure, exc_info=cause
+            "the record was moved to %s after a failure: %s",
+            self.dead_letters.topic,
+            failure,
+            exc_info=cause,
         )

@@ -186,7 +186,9 @@ class QueueWorkers:
         there is one.
         """
         record, dead_letters = work.record, self._processor.dead_letters
-        assert isinstance(record, ShareRecord), "a share consumer returns ShareRecords"
+        assert isinstance(record, ShareRecord), (
+            "a record from a share consumer must be a ShareRecord"
+        )
         where = "{}-{} at offset {}".format(*record[:3])
         if record.delivery_count < self.delivery_limit:
             logger.warning("%s is unfinished and will be delivered again", where)
@@ -203,7 +205,11 @@ class QueueWorkers:
                 cause = error
             else:
                 logger.error(
-                    "moved to %s: %s is unfinished in its last delivery", dead_letters.topic, where
+                    "a record was moved to %s: %s was not finished in its last allowed delivery",
+                    dead_letters.topic,
+                    where,
                 )
                 return
-        logger.error("%s is unfinished in its last delivery, and is lost: %r", where, cause)
+        logger.error(
+            "%s was not finished in its last allowed delivery, and is lost: %r", where, cause
+        )

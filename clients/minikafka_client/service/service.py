@@ -183,7 +183,7 @@ def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> 
     options = translate_call("consumer", native, (bootstrap,), given)[1]
     for name, replacement in _REPLACED_OPTIONS.items():
         if options.pop(name, None) is not None:
-            raise ConfigError(f"a service has no {name}: use {replacement}")
+            raise ConfigError(f"a service has no {name} option: use {replacement}")
     return _CONSUMER_DEFAULTS | options
 
 

@@ -171,7 +171,10 @@ def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict
     native = native_options(ShareConsumer.__init__)
     options = translate_call("share consumer", native, (bootstrap,), given)[1]
     if "acknowledgement" in options:
-        raise ConfigError("a service has no acknowledgement: its handler returns or raises")
+        raise ConfigError(
+            "a service has no acknowledgement option: it acknowledges each record according to "
+            "whether the handler returns or raises"
+        )
     # Locks are renewed indefinitely, because `handler_timeout_ms` limits a job and `stuck_after_ms`
     # reports a hanging one.
     return {"max_hold_ms": float("inf"), **options}

@@ -323,5 +323,5 @@ class ShareConsumer(Generic[K, V]):
     @property
     def _open(self) -> ShareRuntime:
         if self._runtime is None or self._runtime.cluster.closed:
-            raise Closed("the consumer is closed, or not started")
+            raise Closed("the consumer is closed or has not been started")
         return self._runtime

@@ -33,7 +33,10 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                     ResourceType.GROUP, self._group, {_RESET: start}, timeout_ms=timeout_ms
                 )
         except AuthorizationError as error:
-            error.add_note(f"start= reads and sets the group's {_RESET}: or leave it out.")
+            error.add_note(
+                f"The start option reads and sets the group's {_RESET}. Grant the client "
+                "permission to do that, or omit the option."
+            )
             raise
         for node_id in list(self._cluster.nodes):
             while await self._is_up(node_id, deadline):

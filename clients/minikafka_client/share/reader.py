@@ -96,7 +96,10 @@ class ShareReader:
             self._counters[kind].value += 1
         else:
             where = "{}-{} at offset {}".format(*held.record[:3])
-            text = "its lock has expired, or was lost with the connection to its leader"
+            text = (
+                "the record's lock has expired, or was lost when the connection to the "
+                "partition's leader closed"
+            )
             self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
 
     async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:

@@ -62,7 +62,7 @@ class ShareRuntime:
             if settings.start is not None:
                 await self.configs.set_start(settings.start, deadline)
             if self._closing is not None:
-                raise Closed("the consumer was closed while it started")
+                raise Closed("the consumer was closed while it was starting")
         except BaseException:
             await cluster.close()
             raise
@@ -91,7 +91,9 @@ class ShareRuntime:
                     await worker.answered.wait()
             except TimeoutError:
                 raise Timeout(
-                    self.cluster.explain("acknowledgements are unanswered at the timeout")
+                    self.cluster.explain(
+                        "the brokers did not confirm all acknowledgements before the timeout"
+                    )
                 ) from None
         refusal, worker.refusal = worker.refusal, None
         if refusal is not None:

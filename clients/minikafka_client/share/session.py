@@ -210,7 +210,7 @@ class ShareSession:
             if held.partition not in refusals and locks.is_locked(held, now):
                 locks.lock(held, self._worker.now())
         if refusals and not self._has_warned:
-            logger.warning("record locks are not renewed: %s", next(iter(refusals.values())))
+            logger.warning("record locks could not be renewed: %s", next(iter(refusals.values())))
         self._has_warned = bool(refusals)
 
     async def _send(
@@ -270,7 +270,7 @@ class ShareSession:
         if self.unanswered:
             self._worker.not_acknowledged(cause)
         if (self.locks or self.unanswered) and (channel := self._cluster.connected(self._node_id)):
-            channel.close("its share session has ended")
+            channel.close("the share session on this connection has ended")
         self._epoch, self._partitions = _OPEN_EPOCH, set()
         self.locks.lose_all()
         self.locks.take_pending().clear()
