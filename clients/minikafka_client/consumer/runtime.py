@@ -39,11 +39,13 @@ logger = logging.getLogger(__name__)
 
 _REVIEW_EVERY_S: Final = 1.0
 _REVIEWS_PER_REFRESH: Final = 5
-"""Metadata is refreshed this often, because fetches reveal neither new partitions nor the
-replacement of a hanging leader.
+"""The interval between the consumer's metadata refreshes. Fetch responses do not show that
+partitions were added or that an unresponsive leader was replaced.
 """
 _END_OFFSETS_TIMEOUT_S: Final = 2.0
-"""How long `start` waits for end offsets. An offline partition must not prevent the start."""
+"""How long `Consumer.start` waits for the end offsets of the partitions. The limit keeps an offline
+partition from preventing the consumer from starting.
+"""
 
 
 class ConsumerRuntime:
@@ -100,7 +102,7 @@ class ConsumerRuntime:
                     min(deadline, cluster.deadline(_END_OFFSETS_TIMEOUT_S))
                 )
             if self._closing is not None:
-                raise Closed("the consumer was closed while it started")
+                raise Closed("the consumer was closed while it was starting")
             self._spawn_tasks()
         except BaseException:
             await self._disconnect()
@@ -114,7 +116,8 @@ class ConsumerRuntime:
             await self.positions.resolve(self.subscriptions.assigned.values(), deadline)
         except Timeout as error:
             logger.warning(
-                "some end offsets are unknown; those partitions will start at their end once "
+                "some end offsets are unknown; the consumer will start at the end of those "
+                "partitions once "
                 "they are reachable: %s",
                 error,
             )
@@ -154,7 +157,8 @@ class ConsumerRuntime:
     def assign(self, offsets: Mapping[TopicPartition, int | None]) -> None:
         if self._settings.is_member:
             raise ConfigError(
-                "the group assigns partitions: pass topics or call assign(), not both"
+                "the group assigns partitions to this consumer: either pass topics or call "
+                "assign(), not both"
             )
         for topic_partition, state in list(self.subscriptions.assigned.items()):
             if topic_partition not in offsets:
@@ -178,7 +182,11 @@ class ConsumerRuntime:
             await self._update_due.wait()
 
     async def _review(self) -> None:
-        """Check periodically for forbidden topics, missing partitions, stalls and old leases."""
+        """Check the consumer periodically for problems.
+
+        The checks find topics that the client may not read, partitions that do not exist, stalled
+        partitions, and records that a task has been processing for too long.
+        """
         cluster, overdue_s = self.cluster, self._settings.group.rebalance_timeout_ms / 1000
         for count in itertools.count(1):
             for refusal in self._topics.permanent_errors():
@@ -251,7 +259,7 @@ class ConsumerRuntime:
         if self._committer is not None:
             text = (
                 f"group {self._settings.group_id}: the consumer closed before it had committed "
-                "and left"
+                "its offsets and left the group"
             )
             logger.warning("%s", self.cluster.explain(text))
         return None

@@ -26,12 +26,18 @@ def translate_call(
             raise ConfigError("the bootstrap servers are given twice")
         arguments = (translated.pop("bootstrap"), *arguments)
     elif has_mapping or not arguments:
-        raise ConfigError("no bootstrap server: pass 'host:port' first, or bootstrap.servers")
+        raise ConfigError(
+            "no bootstrap server was given: pass 'host:port' as the first argument, or set "
+            "bootstrap.servers"
+        )
     return arguments, translated
 
 
 def translate(role: str, native: Collection[str], options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `options` with the names in `native`. Raise ConfigError if that is impossible."""
+    """Translate the names of `options` to the SDK's own option names, which `native` lists.
+
+    Raise ConfigError for an option that cannot be translated.
+    """
     translated: dict[str, Any] = {}
     sources: dict[str, str] = {}
     for given, given_value in options.items():

@@ -48,10 +48,12 @@ _INIT_PRODUCER_ID_AT_MOST: Final = 5
 _EPOCH_BUMP_SINCE: Final = 3
 _MEMBER_FENCING_SINCE: Final = 3
 _ADD_PARTITIONS_AT_MOST: Final = 3
-"""Later versions of AddPartitionsToTxn are only for requests between brokers."""
+"""The highest version of AddPartitionsToTxn that a client may send. Later versions are only for
+requests between brokers.
+"""
 _FIRST_BACKOFF_MS: Final = 5
-"""The first backoff is short, because `CONCURRENT_TRANSACTIONS` is normal right after a commit and
-lasts only milliseconds.
+"""The delay before the first retry of a transaction request. It is short, because
+`CONCURRENT_TRANSACTIONS` is normal right after a commit and lasts only milliseconds.
 """
 _TOPIC_ERRORS: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
@@ -191,7 +193,8 @@ class TransactionRequests:
             self._has_warned = True
             logger.warning(
                 "group %s: a broker before Kafka 2.5 accepts a transaction's offsets from former "
-                "members too (KIP-447): only transactional_id fences them",
+                "members too (KIP-447): such members are fenced only through their "
+                "transactional_id",
                 group.group_id,
             )
         return GroupMetadata(group.group_id, -1, "", None)

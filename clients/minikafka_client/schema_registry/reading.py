@@ -36,7 +36,10 @@ _MISS_CACHED_MAX_S: Final = 1.0
 
 
 class _Miss(NamedTuple):
-    """A cached "not found" for a schema id. Each repeated miss is trusted for longer."""
+    """A cached "not found" response for a schema id.
+
+    Each time the registry repeats this response, it is cached for longer.
+    """
 
     reason: str
     at_s: float
@@ -46,7 +49,8 @@ class _Miss(NamedTuple):
 class RegistryDeserializer(FramedDeserializer[T]):
     """A deserializer that caches one decoder for each schema id.
 
-    The cache is per topic, because the same id can mean different schemas in different contexts.
+    Each topic has a separate cache, because the same id can mean different schemas in different
+    contexts (namespaces) of the registry.
     """
 
     _schema_type: ClassVar[SchemaType]
@@ -114,7 +118,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         if decode is None or not head:
             schema_id, _ = unframe(data)
             miss = self._misses.get((context, head))
-            reason = "it has not been fetched" if miss is None else miss.reason
+            reason = "prepare() has not fetched this schema" if miss is None else miss.reason
             raise ValueError(f"schema id {schema_id} is unknown: {reason}")
         decoded: T = decode(data[len(head) :])
         return decoded if self._from_dict is None else self._from_dict(decoded)
@@ -150,7 +154,7 @@ class RegistryDeserializer(FramedDeserializer[T]):
         An invalid schema therefore fails only the records that were written with it.
         """
         if (written_as := writer.schema.schema_type) != self._schema_type:
-            return refusal(f"it was written as {written_as}, not as {self._schema_type}")
+            return refusal(f"the record was written as {written_as}, not as {self._schema_type}")
         compiled = cache(partial(self._compile, writer))
         return lambda payload: compiled()(payload)
 

@@ -33,7 +33,10 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                     ResourceType.GROUP, self._group, {_RESET: start}, timeout_ms=timeout_ms
                 )
         except AuthorizationError as error:
-            error.add_note(f"start= reads and sets the group's {_RESET}: or leave it out.")
+            error.add_note(
+                f"The start option reads and sets the group's {_RESET}. Grant the client "
+                "permission to do that, or omit the option."
+            )
             raise
         for node_id in list(self._cluster.nodes):
             while await self._is_up(node_id, deadline):
@@ -42,7 +45,11 @@ class GroupConfigs(ConfigAdmin, ShareGroupAdmin):
                 await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _is_up(self, node_id: int, deadline: float) -> bool:
-        """Return whether a broker is reachable. An offline broker catches up before it serves."""
+        """Return whether a broker is reachable.
+
+        There is no need to wait for an offline broker, because it reads the latest configs before
+        it serves requests again.
+        """
         try:
             await self._cluster.channel(node_id, self._remaining(deadline))
         except NotConnected:

@@ -21,7 +21,10 @@ from minikafka_client.share.worker import Worker
 
 
 class ShareReader:
-    """Serves the reads of any number of tasks. `sessions` is a live view of the share sessions."""
+    """Returns a share consumer's records to any number of reading tasks.
+
+    `sessions` is a view of the consumer's share sessions, which reflects later changes.
+    """
 
     def __init__(self, worker: Worker, sessions: Collection[ShareSession]) -> None:
         self._worker = worker
@@ -46,7 +49,7 @@ class ShareReader:
         call_in_loop(self._loop, self._worker.readable.set)
 
     def close(self) -> None:
-        """Stop all loops and make later reads raise Closed."""
+        """Stop all `async for` loops over the consumer, and make later reads raise Closed."""
         self._is_closed = True
         self.stop(drain=False)
 
@@ -93,7 +96,10 @@ class ShareReader:
             self._counters[kind].value += 1
         else:
             where = "{}-{} at offset {}".format(*held.record[:3])
-            text = "its lock has expired, or was lost with the connection to its leader"
+            text = (
+                "the record's lock has expired, or was lost when the connection to the "
+                "partition's leader closed"
+            )
             self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
 
     async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:
