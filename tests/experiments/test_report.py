@@ -55,8 +55,8 @@ def test_contradicted_claim_causes_a_warning_above_the_answer() -> None:
         < text.index("loses 7 records with acks=0")
     )
     assert (
-        "CONTRADICTED: acks=all with a minimum ISR of 2 loses no records (records lost): 14, "
-        "expected 0." in text
+        "CONTRADICTED: With acks=all and a minimum ISR of 2, no acknowledged records are lost. "
+        "This run lost 14 records. The expected value is 0." in text
     )
 
 
@@ -75,9 +75,8 @@ def test_unmeasured_figures_are_not_confirmed_or_charted(tmp_path: Path) -> None
     assert "NaN" not in (tmp_path / "replication.json").read_text()
     (result,) = load_results(EXPERIMENTS, tmp_path)
     assert "could measure only part" in page_of(result).summary
-    assert "Not measured: Three replicas use more CPU (ratio to one replica): n/a" in text_of(
-        result
-    )
+    assert "Not measured: Three replicas use more CPU than one replica." in text_of(result)
+    assert "They used n/a times as much." in text_of(result)
     chart = "![Total CPU time of all brokers]"
     assert chart in page_markdown(page_of(STORED["replication"]), lambda _: "picture")
     assert chart not in page_markdown(page_of(result), lambda _: "picture")
