@@ -65,7 +65,10 @@ INT64 = Struct(">q")
 HEADER = Struct(">qiibIhiqqqhii")
 HEADER_OUTSIDE_CRC = Struct(">qiibI")
 HEADER_INSIDE_CRC = Struct(">hiqqqhii")
-"""The header fields that the CRC covers. `HEADER_OUTSIDE_CRC` has the fields before them."""
+"""The layout of the batch header fields that the CRC covers.
+
+`HEADER_OUTSIDE_CRC` describes the header fields that precede these fields.
+"""
 
 _MAX_SEQUENCE = 2**31 - 1
 _MINIMUM_LENGTH = HEADER_BYTES - LOG_OVERHEAD_BYTES
@@ -82,7 +85,11 @@ class BatchHeader(NamedTuple):
     attributes: int
     last_offset_delta: int
     base_timestamp: int
-    """The first record's timestamp in ms, or the delete horizon if attribute bit 6 is set."""
+    """The timestamp of the batch's first record, in milliseconds.
+
+    If attribute bit 6 is set, this field instead holds the time after which compaction may remove
+    the batch's tombstones.
+    """
     max_timestamp: int
     producer_id: int
     producer_epoch: int
@@ -196,8 +203,9 @@ def rewrite_crc(batch: bytearray | memoryview) -> None:
 
 
 def walk(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
-    """Yield (position, header) for each complete batch in `buffer`, without checking CRCs or
-    bodies.
+    """Yield (position, header) for each complete batch in `buffer`.
+
+    The CRCs and the bodies of the batches are not checked.
 
     A truncated batch at the end is ignored, because a fetch response may legally end with one.
     Raises `CorruptRecordError` if a batch has an impossible length or is not in message format v2.

@@ -42,13 +42,16 @@ _HEADER_COUNT = [-1 if b & 1 or b >= 0x80 else b // 2 for b in range(256)]
 
 
 class RecordParts(NamedTuple):
-    """The positions of a record's fields within the batch body, and the record's deltas."""
+    """The positions of a record's fields in the batch body, and its timestamp and offset deltas."""
 
     stop: int
     timestamp_delta: int
     offset_delta: int
     key_at: int
-    """The position of the key's length prefix. `value_at` and `headers_at` also point at a prefix.
+    """The position of the key's length prefix in the batch body.
+
+    Similarly, `value_at` is the position of the value's length, and `headers_at` is the position of
+    the header count.
     """
     key_length: int
     """The length of the key, or a negative number for null. The same applies to `value_length`."""

@@ -68,7 +68,7 @@ def encode_payload(key: bytes | None, value: bytes | None, encoded_headers: byte
 
 
 def key_and_value(payload: bytes) -> tuple[bytes | None, bytes | None]:
-    """Decode the key and the value from the result of `encode_payload`."""
+    """Decode a record's key and value from the bytes that `encode_payload` returned."""
     length, at = read_varint(payload, 0)
     key = None if length < 0 else payload[at : at + length]
     length, at = read_varint(payload, at + max(length, 0))
@@ -129,7 +129,9 @@ def build_batch_of_payloads(
     level: int | None = None,
     append_time: int | None = None,
 ) -> bytes:
-    """Build a batch from the timestamps (in ms) and the `encode_payload` results of its records.
+    """Build a batch from records that are given as timestamps (in ms) and encoded payloads.
+
+    Each payload is the key, value and headers of one record, as returned by `encode_payload`.
 
     `attributes` is the attributes field of the batch, including the codec. `producer` is (producer
     id, producer epoch, base sequence).
@@ -154,7 +156,10 @@ def build_batch_of_payloads(
 
 
 def _join_records(timestamps: Sequence[int], payloads: Sequence[bytes]) -> bytes:
-    """Return an uncompressed batch body. The first timestamp (in ms) is the base timestamp."""
+    """Join records into an uncompressed batch body.
+
+    The timestamp (in ms) of the first record is used as the base timestamp of the batch.
+    """
     parts: list[bytes] = []
     previous, start = None, b""
     for index, payload in enumerate(payloads):

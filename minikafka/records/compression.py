@@ -165,7 +165,10 @@ def _decompress_snappy(data: Buffer, limit_bytes: int) -> bytes:
 
 
 def _is_xerial(view: memoryview, position: int) -> bool:
-    """Return whether a xerial stream header is at `position`. Like Kafka, ignore its version."""
+    """Return whether the header of a xerial snappy stream is at `position`.
+
+    Like Kafka, this function ignores the version number in the header.
+    """
     whole = len(view) - position >= len(_XERIAL_HEADER)
     return whole and view[position : position + len(_XERIAL_MAGIC)] == _XERIAL_MAGIC
 

@@ -87,7 +87,10 @@ def _check_producer(header: BatchHeader) -> None:
 
 
 def _records(data: Buffer, header: BatchHeader, smallest: int) -> tuple[Buffer, int]:
-    """Return the records with offset deltas numbered from 0, and their base timestamp."""
+    """Renumber the offset deltas of a batch's records from 0.
+
+    Return the renumbered records and their base timestamp.
+    """
     if (
         smallest >= 0
         and header.timestamp_type != LOG_APPEND_TIME

@@ -28,8 +28,8 @@ class InvalidRecordsError(KafkaError):
 
     `message` and `record_errors` fill the `error_message` and `record_errors` fields of the
     response, and are empty for most errors. Each record error is (index of the record in its batch,
-    text). `before_log` is true for errors where Kafka returns -1 as `log_start_offset` instead of
-    the real value.
+    text). `before_log` is true if the response must have -1 in its `log_start_offset` field instead
+    of the real offset, as Kafka's response does for this error.
     """
 
     def __init__(

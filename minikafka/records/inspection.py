@@ -134,8 +134,10 @@ def out_of_window(timestamp: int, rules: ProduceRules, wall_ms: int) -> bool:
 
 
 def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> bool:
-    """Return whether the timestamps in a compressed batch's header can be used without
-    decompressing.
+    """Return whether the broker can rely on the timestamps in a compressed batch's header.
+
+    If it can, the broker does not need to decompress the batch to read the timestamps of the
+    records.
 
     The header must have a plausible maximum timestamp, and its timestamps must be within the
     topic's allowed range. Producers that do not fill in the maximum write -1, 0, or a time before
@@ -158,7 +160,10 @@ def header_times_fit(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> 
 
 
 def time_without_records(header: BatchHeader, rules: ProduceRules, wall_ms: int) -> int:
-    """Estimate the maximum timestamp of a batch with an unreliable header and an unavailable codec.
+    """Estimate the maximum timestamp of a compressed batch without reading its records.
+
+    This is needed if the maximum in the header is unreliable and the codec's package is not
+    installed.
 
     Return the first record's timestamp if it is positive, and `NO_TIMESTAMP` otherwise. Raises
     `InvalidRecordsError` if the topic does not allow the timestamps in the header.
@@ -181,7 +186,7 @@ def _out_of_range(timestamp: int, rules: ProduceRules, wall_ms: int) -> InvalidR
 def _rejection(
     code: ErrorCode, errors: list[tuple[int, str | None]], found: int
 ) -> InvalidRecordsError:
-    """Build the exception for a batch in which `found` records were rejected."""
+    """Build the exception that rejects a batch. `found` is the number of invalid records in it."""
     if code == ErrorCode.INVALID_TIMESTAMP:
         summary = "One or more records have been rejected due to invalid timestamp"
     else:

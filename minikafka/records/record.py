@@ -201,6 +201,9 @@ def _read_header_count(data: bytes, position: int) -> tuple[int, int]:
 
 
 def read_bytes(data: bytes, position: int) -> tuple[bytes | None, int]:
-    """Read a length-prefixed key or value. Return the bytes (None for null) and their end."""
+    """Read a record's key or value, which starts with a length prefix.
+
+    Return the bytes (None for a null key or value) and the position after them.
+    """
     length, at = read_varint(data, position)
     return (None, at) if length < 0 else (data[at : at + length], at + length)

@@ -46,9 +46,10 @@ def walk_repeats(body: Buffer, count: int) -> tuple[int, int, bool] | None:
 
 @lru_cache(maxsize=256)
 def _model(size: int, count: int) -> _Model | None:
-    """Build the template for `count` records, of which the first is `size` bytes long.
+    """Build the template of a batch body with `count` records that have values of equal size.
 
-    Return None if no value length results in such records.
+    `size` is the encoded size of the first record in bytes. Return None if no such template can be
+    built for that size.
     """
     lengths = range(max(size - _LEAST_RECORD_BYTES - 2, 0), size)
     value_bytes = next((each for each in lengths if len(_record(0, each)) == size), None)

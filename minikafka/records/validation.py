@@ -71,11 +71,16 @@ from minikafka.records.varint import MalformedRecordError
 __all__ = ["InvalidRecordsError", "ProduceRules", "require_one_batch", "validate"]
 
 DECOMPRESSED_LIMIT_BYTES = 100 * 1024 * 1024
-"""The default of `socket.request.max.bytes`, and so the most that a client can send uncompressed.
+"""The default of `socket.request.max.bytes`.
+
+With this default, a client cannot send an uncompressed batch that is larger than this size.
 """
 
 _LEAST_BATCH_LENGTH = 14
-"""The minimum length that Kafka requires of any batch: the overhead of a format v0 message."""
+"""The minimum length that Kafka requires of any batch.
+
+It equals the size of the fixed fields of a message in the old format v0.
+"""
 _UNKNOWN = -(1 << 64)
 """A lower bound for timestamps that is used when the real minimum is unknown."""
 _UP_TO_MAGIC_BYTES = MAGIC_AT + 1
@@ -202,9 +207,11 @@ def _code_of(error: MalformedRecordError) -> ErrorCode:
 def _check_compressed(
     batch: memoryview, header: BatchHeader, rules: ProduceRules, wall_ms: int, topic_partition: str
 ) -> int:
-    """Validate the records of a batch that keeps its compression. Return the largest timestamp.
+    """Validate the records of a compressed batch that the broker will store without recompressing
+    it.
 
-    Like Kafka, ignore wrong record lengths in such a batch, but require consecutive offset deltas.
+    Return the largest record timestamp. Like Kafka, this function ignores wrong record lengths in
+    such a batch, but requires consecutive offset deltas.
     """
     try:
         data = _decompressed(batch, header)
@@ -272,7 +279,9 @@ def _check_records(
     topic_partition: str,
     skimmed: bool = False,
 ) -> tuple[int, int]:
-    """Validate the records in a body. Return a lower bound and the maximum of their timestamps.
+    """Validate the records in a batch body.
+
+    Return two values: a lower bound for the record timestamps, and the largest record timestamp.
 
     Raises `MalformedRecordError` if the body is malformed, and `InvalidRecordsError` if records
     violate the topic's settings.
@@ -312,8 +321,8 @@ def _correct_header(
 ) -> BatchHeader:
     """Write the topic's timestamp type and the correct maximum timestamp into the batch header.
 
-    The batch is modified only if one of the two differs. In that case, unknown attribute bits are
-    also cleared, as in Kafka.
+    The batch is modified only if its header has a different value in one of these two fields. In
+    that case, unknown attribute bits are also cleared, as in Kafka.
     """
     sent_type = header.attributes & TIMESTAMP_TYPE_BIT
     if rules.timestamp_type == LOG_APPEND_TIME:

@@ -49,7 +49,11 @@ def largest_content(data: Buffer) -> int:
 
 
 def _frame(data: Buffer, at: int) -> tuple[int, int]:
-    """Return the maximum decompressed size and the end of the frame whose header starts at `at`."""
+    """Examine the zstd frame whose header starts at position `at`.
+
+    Return an upper bound for the frame's decompressed size, and the position at which the frame
+    ends.
+    """
     descriptor = data[at]
     at += 1
     single_segment = bool(descriptor & _SINGLE_SEGMENT)

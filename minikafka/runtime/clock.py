@@ -87,7 +87,9 @@ class AgeClock:
         self._armed: asyncio.TimerHandle | None = None
 
     def now_ms(self) -> int:
-        """Return the event loop's time in ms, plus the amount the clock was advanced by."""
+        """Return the event loop's time in ms, plus the total time by which this clock was
+        advanced.
+        """
         return int(self._loop.time() * 1000) + self._offset_ms
 
     def call_later(self, delay_ms: int, callback: Callable[[], None]) -> AgeTimer:
@@ -116,11 +118,12 @@ class AgeClock:
         return fired
 
     def jump(self, by_ms: int) -> None:
-        """Advance the clock by `by_ms` and fire every pending timer once, even if it is not yet
+        """Advance the clock by `by_ms`, and fire every pending timer once, even if it is not yet
         due.
 
-        The timers fire in order of their due time. They are periodic checks, which `advance` would
-        repeat 700,000 times to cover one week.
+        The timers fire in order of their due time. Most timers run periodic checks. To cover one
+        week, `advance` would repeat those checks 700,000 times, whereas this method runs each check
+        once.
         """
         self._shift(by_ms)
         now_ms = self.now_ms()

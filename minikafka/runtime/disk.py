@@ -30,11 +30,17 @@ class Pinnable(Protocol):
         ...
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether all bytes before `end` are unchanged since it was pinned at `mark`."""
+        """Return whether the file's bytes before position `end` are unchanged since the file was
+        pinned.
+
+        `mark` identifies the moment at which the file was pinned.
+        """
         ...
 
     def unpin(self) -> None:
-        """Release one pin on the file."""
+        """Release one pin. A pin keeps the file's descriptor open while a `FileRegion` uses the
+        file.
+        """
         ...
 
 
@@ -210,7 +216,9 @@ class Disk(Protocol):
         ...
 
     async def sync_paths(self, paths: Sequence[str]) -> None:
-        """Flush the given files and their parent directories. Skip files that no longer exist."""
+        """Flush the given files and their parent directories to disk. Skip files that no longer
+        exist.
+        """
         ...
 
     def sync_paths_now(self, paths: Sequence[str]) -> None:

@@ -28,7 +28,10 @@ _HEAD_MAX_BYTES: Final = 16 << 10
 _HEAD_TIMEOUT_S: Final = 5.0
 _RESPONSE_TIMEOUT_S: Final = 30.0
 _ACCEPT_PAUSE_S: Final = 0.001
-"""The pause after each accepted connection, so that a flood cannot starve the node of the GIL."""
+"""The time for which the server pauses after it accepts a connection.
+
+Without the pause, a flood of connections could keep the node's main thread from acquiring the GIL.
+"""
 _ACCEPT_RETRY_S: Final = 0.1
 
 
@@ -114,9 +117,11 @@ class HttpServer:
             await asyncio.sleep(_ACCEPT_PAUSE_S)
 
     def _admit(self, connection: socket.socket) -> None:
-        """Start serving a connection. At the limit, close the oldest connection without a request.
+        """Start serving a new connection.
 
-        If all open connections have sent their requests, close the new connection instead.
+        If the connection limit has been reached, close the oldest connection that has not sent a
+        request yet. If all open connections have sent their requests, close the new connection
+        instead.
         """
         if len(self._connections) >= CONNECTIONS_MAX:
             if not self._awaiting_request:

@@ -34,11 +34,14 @@ from types import CodeType, ModuleType
 _LOG = logging.getLogger("minikafka.imports")
 
 _PIECE_S = 0.0005
-"""The time for which one step of the copying may block the event loop."""
+"""The maximum time for which one step of copying the installed modules should block the event
+loop.
+"""
 _PAUSE_S = 0.001
-"""The pause between copy steps.
+"""The pause between two steps of copying the installed modules.
 
-A request takes several event loop iterations, and should not wait for a copy step in each of them.
+A request takes several event loop iterations. The pause keeps the request from being delayed by a
+copy step in each of those iterations.
 """
 
 _SOURCE_SUFFIX = ".py"
@@ -56,11 +59,13 @@ _Kept = slice | bytes
 def pin_modules(
     packages: Sequence[str], *, without: Sequence[str] = (), others: Sequence[str] = ()
 ) -> asyncio.Future[None]:
-    """Snapshot the given top-level packages, so that later imports use their current code.
+    """Copy the modules of the given top-level packages, so that later imports use their current
+    code.
 
-    `without` lists subpackages that this process never needs. `others` lists modules to import
-    right away instead. Packages that are not installed are skipped. The work runs in small steps on
-    the event loop, and the returned future completes when it has finished.
+    `without` lists subpackages that are not copied, because this process never needs them. `others`
+    lists modules that are imported instead of being copied. Packages that are not installed are
+    skipped. The work runs in small steps on the event loop, and the returned future completes when
+    the work has finished.
     """
     loop = asyncio.get_running_loop()
     finder = _PinnedFinder()
@@ -147,7 +152,7 @@ class _Archive:
 
 
 class _PinnedFinder:
-    """An import finder for `sys.meta_path` that loads modules from the snapshot instead of disk."""
+    """An import finder for `sys.meta_path` that loads modules from copies made after startup."""
 
     def __init__(self) -> None:
         self._archive = _Archive()
@@ -155,7 +160,9 @@ class _PinnedFinder:
         self._extensions: dict[str, tuple[str, int]] = {}
 
     def pin(self, name: str, path: str) -> None:
-        """Add a module to the snapshot. Raises `OSError` if its file cannot be read."""
+        """Save a module so that it can be imported later. Raises `OSError` if its file cannot be
+        read.
+        """
         if path.endswith(_SOURCE_SUFFIX):
             content = _read_compiled(path) or _read_file(path)
             self._code[name] = self._archive.add(marshal.dumps((path, content)))
@@ -165,7 +172,7 @@ class _PinnedFinder:
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return the spec of a module in the snapshot, or None for any other module."""
+        """Return the spec of a module that `pin` has saved, or None for any other module."""
         if name in self._extensions:
             file = _path_of_open_file(*self._extensions[name])
             return spec_from_file_location(name, file, loader=ExtensionFileLoader(name, file))
@@ -194,7 +201,9 @@ class _ContentLoader(SourceFileLoader):
 
 
 def _located_at(code: CodeType, path: str) -> CodeType:
-    """Set the file name of a code object, so that tracebacks are right after the file was moved."""
+    """Set the file name in a code object, so that tracebacks are correct even if the source file
+    has moved.
+    """
     if code.co_filename == path:
         return code
     constants = (_located_at(c, path) if isinstance(c, CodeType) else c for c in code.co_consts)
@@ -230,7 +239,10 @@ def _read_compiled(path: str) -> bytes:
 
 
 def _timestamp_header(source: str) -> bytes:
-    """Return the header of an up-to-date `.pyc` file for `source`. Raises `OSError`."""
+    """Return the header that an up-to-date `.pyc` file for the file `source` must have.
+
+    Raises `OSError` if the source file cannot be accessed.
+    """
     status = os.stat(source)
     return _HEADER.pack(MAGIC_NUMBER, int(status.st_mtime) & _UINT32, status.st_size & _UINT32)
 

@@ -21,7 +21,11 @@ class LinkLoop(Protocol):
 
 
 class Link:
-    """A simulated one-way link between two machines. It holds back all packets while `cuts` > 0."""
+    """A simulated one-way network link between two machines.
+
+    `cuts` is the number of faults that currently interrupt the link. While it is above 0, the link
+    holds back all packets.
+    """
 
     __slots__ = (
         "_free_at",
@@ -69,7 +73,9 @@ class Link:
             self._held.append((0, arrive))
 
     def heal(self) -> None:
-        """Undo one cut. If no cuts remain, send the packets that were held back."""
+        """End one interruption of the link. If no others remain, send the packets that were held
+        back.
+        """
         self.cuts = max(0, self.cuts - 1)
         if self.cuts:
             return

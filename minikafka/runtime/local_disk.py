@@ -29,7 +29,9 @@ from minikafka.runtime.tasks import yield_to_loop
 _SYNC_ALL_FROM = 64
 """When at least this many files are flushed, one sync(2) call runs first to speed up the fsyncs."""
 _SYNCS_AT_ONCE = 8
-"""The number of parallel fsync calls for a large set of files. They share the device's cache flush.
+"""The number of fsync calls that run in parallel when many files are flushed.
+
+Parallel calls can share one flush of the storage device's cache.
 """
 _DESCRIPTOR_WAIT_S = 0.02
 
@@ -227,8 +229,10 @@ class LocalDisk:
             self._with_descriptor(_sync_paths, tuple(paths))
 
     async def remove(self, paths: Sequence[str]) -> None:
-        """Remove files and directory trees after earlier flushes finish, without delaying later
-        ones.
+        """Remove files and directory trees in a worker thread.
+
+        The removal starts after all earlier flushes have finished. Later flushes do not wait for
+        the removal.
         """
         await self._flusher.run(lambda: None)
         await self._remover.run(remove_paths, tuple(paths))

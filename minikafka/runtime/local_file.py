@@ -27,10 +27,11 @@ InThread = Callable[..., Awaitable[None]]
 
 
 class OpenFiles:
-    """A bounded cache of open file descriptors, with access to the thread that flushes the files.
+    """A bounded cache of open file descriptors. It also gives access to the thread that flushes the
+    files.
 
-    When the process runs out of descriptors, a file of the `lender` cache is evicted first, and
-    otherwise a file of this cache.
+    `lender` is another cache, if any. When the process runs out of descriptors, this cache first
+    tries to close a descriptor of `lender`, and then one of its own.
     """
 
     __slots__ = ("_files", "_limit", "in_thread", "lender")
@@ -42,15 +43,18 @@ class OpenFiles:
         self.lender = self
 
     def open(self, path: str, flags: int = 0) -> int:
-        """Open a descriptor for a file that will be added to the cache. If it is full, evict a
-        file.
+        """Open a descriptor for a file that will be added to the cache.
+
+        If the cache is full, close the descriptor of another file first.
         """
         if len(self._files) >= self._limit:
             self.evict_one()
         return self.with_descriptor(os.open, path, os.O_RDWR | os.O_CLOEXEC | flags, 0o644)
 
     def with_descriptor(self, work: Callable[..., ResultT], *arguments: object) -> ResultT:
-        """Call `work`. If it fails for lack of file descriptors, evict a file and try again."""
+        """Call `work`. If the process is out of file descriptors, close a cached descriptor and try
+        again.
+        """
         while True:
             try:
                 return work(*arguments)
@@ -59,8 +63,9 @@ class OpenFiles:
                     raise
 
     def free_descriptor(self) -> bool:
-        """Evict a file because the process is out of descriptors. Return False if none can be
-        evicted.
+        """Close one cached descriptor, because the process has run out of file descriptors.
+
+        Return False if no descriptor can be closed.
         """
         return self.lender.evict_one() or self.evict_one()
 
@@ -225,7 +230,11 @@ class LocalFile:
         return FileRegion(self, position, size, len(self._cuts))
 
     def is_intact(self, mark: int, end: int) -> bool:
-        """Return whether all bytes before `end` are unchanged since it was pinned at `mark`."""
+        """Return whether the file's bytes before position `end` are unchanged since the file was
+        pinned.
+
+        `mark` identifies the moment at which the file was pinned.
+        """
         if self._ended and self._fd < 0:
             return False  # The path may refer to a different file by now.
         cuts = self._cuts
@@ -266,7 +275,10 @@ class LocalFile:
         self._open_files.remember(self)
 
     def _finish_short_write(self, fd: int, data: bytes, position: int, written: int) -> None:
-        """Write the rest of `data` after a partial write. On failure, undo the write and raise."""
+        """Write the rest of `data` after the operating system has written only a part of it.
+
+        If that fails, remove the partial data from the file and raise the error.
+        """
         try:
             while written < len(data):
                 more = os.pwrite(fd, data[written:], position + written)

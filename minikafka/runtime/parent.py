@@ -11,7 +11,10 @@ _CHECK_INTERVAL_S: Final = 0.2
 
 
 def stop_signals() -> list[signal.Signals]:
-    """Return the signals that request a graceful shutdown. SIGHUP is excluded under nohup."""
+    """Return the signals that request a graceful shutdown.
+
+    SIGHUP is not included if the process was started with `nohup`.
+    """
     is_nohup = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return [signal.SIGTERM, signal.SIGINT, *([] if is_nohup else [signal.SIGHUP])]
 
@@ -48,7 +51,9 @@ def _writes_to_pipe() -> bool:
 
 
 def call_when_orphaned(parent: int | None, callback: Callable[[], object]) -> None:
-    """Run `callback` on the event loop when the `parent` process exits. Do nothing for None.
+    """Run `callback` on the event loop when the process with the pid `parent` exits.
+
+    If `parent` is None, do nothing.
 
     This function polls. The parent death signal on Linux fires when the parent thread exits, not
     the process, and macOS has no such signal.

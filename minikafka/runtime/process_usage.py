@@ -40,7 +40,10 @@ def thread_cpu_s() -> float:
 
 
 def open_descriptors() -> Iterator[object]:
-    """Yield one item for each open file descriptor of this process. Raises `OSError`."""
+    """Yield one item for each open file descriptor of this process.
+
+    Raises `OSError` if the descriptors cannot be listed.
+    """
     with os.scandir("/dev/fd") as entries:
         next(entries, None)  # Skip one entry, because the listing itself uses a descriptor.
         yield from entries

@@ -37,8 +37,9 @@ def run_in_slices(steps: Steps[None]) -> None:
 
 
 async def in_slices(steps: Iterator[None]) -> None:
-    """Run `steps` in time slices in the calling task, which receives errors and can be cancelled.
+    """Run the generator `steps` in time slices within the calling task.
 
+    Exceptions from the generator propagate to the caller, and cancelling the task stops the work.
     This function also yields to the event loop at the end, so that consecutive calls do not add up
     to one long slice.
     """
@@ -63,7 +64,10 @@ def run_to_completion(steps: Steps[ResultT]) -> ResultT:
 
 @contextmanager
 def slices_of(duration_ns: float = inf) -> Iterator[None]:
-    """Set the slice length for work started in the `with` block. The default disables slicing."""
+    """Set the length of a time slice for the work that is started inside the `with` block.
+
+    The default length is infinite, so the work runs without pausing.
+    """
     before = _SLICE_NS.set(duration_ns)
     try:
         yield

@@ -23,8 +23,9 @@ class SystemdNotifier:
     """Sends status, readiness and watchdog notifications to systemd."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
-        """Read `NOTIFY_SOCKET` from `environment`. It is a path, or `@` and an abstract socket
-        name.
+        """Read the address of systemd's socket from the variable `NOTIFY_SOCKET` in `environment`.
+
+        The address is either a path, or `@` followed by the name of an abstract socket.
         """
         name = environment["NOTIFY_SOCKET"]
         self._address = "\0" + name[1:] if name.startswith("@") else name

@@ -41,7 +41,10 @@ def _close(awaitable: object) -> None:
 
 
 async def fail_with(error: Exception) -> None:
-    """Raise `error`. Spawn this in a `Scope` to report a failure from outside of a task."""
+    """Raise `error`.
+
+    Code that does not run in a task can report a failure by spawning this coroutine in a `Scope`.
+    """
     raise error
 
 

@@ -19,10 +19,10 @@ from minikafka.server.log.segments import LogSegments
 from minikafka.server.log.unflushed_files import UnflushedFiles
 
 _RECENT_BATCHES = 16
-"""The number of recent batches whose file positions are cached.
+"""The number of recently appended batches whose file positions are cached.
 
-A consumer that is further behind needs an index lookup, but that lookup is amortized over more
-batches.
+A consumer that reads older batches needs an index lookup. Such a consumer receives more batches per
+fetch, so the lookup costs little per batch.
 """
 
 
@@ -101,8 +101,10 @@ class LogAppender:
     def _require_consecutive(
         self, batches: Buffer, *, may_have_gaps: bool
     ) -> list[tuple[BatchHeader, memoryview]]:
-        """Check the batches as described in `append_replicated`, and return (header, bytes) for
-        each.
+        """Check batches that were fetched from the leader, and return (header, bytes) for each
+        batch.
+
+        `append_replicated` describes the checks and the exceptions.
         """
         log, view = self._log, memoryview(batches)
         end_offset = log.log_end_offset
@@ -194,7 +196,9 @@ class LogAppender:
             segments.set_roll_limits(header.max_timestamp)
 
     def roll(self, wall_ms: int, base_offset: int = -1) -> None:
-        """Seal the active segment and start a new one at `base_offset`, or at the log end if later.
+        """Seal the active segment and start a new segment.
+
+        The new segment starts at `base_offset` or at the log end offset, whichever is higher.
 
         The indexes of the sealed segment and a producer state snapshot are written first. If the
         active segment is empty and already starts at that offset, nothing happens.

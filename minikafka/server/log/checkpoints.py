@@ -128,9 +128,9 @@ def encode_clean_shutdown(broker_epoch: int) -> bytes:
 
 
 def decode_clean_shutdown(data: bytes) -> int:
-    """Return the broker epoch from the clean shutdown marker, or -1 if it is unreadable.
+    """Return the broker epoch that is stored in the clean shutdown marker file.
 
-    An unreadable marker still indicates a clean shutdown.
+    Return -1 if the file's content cannot be parsed. Such a file still indicates a clean shutdown.
     """
     number = data.partition(b'"brokerEpoch":')[2].strip().rstrip(b"}").strip()
     return int(number) if number.isdigit() else -1

@@ -101,7 +101,8 @@ class LogDirectory:
     def open(
         cls, disk: Disk, path: str, *, node_id: int, cluster_id: str | None = None
     ) -> "LogDirectory":
-        """Lock a formatted directory, read its checkpoints, and consume its clean shutdown marker.
+        """Lock a formatted log directory, read its checkpoints, and read and remove its clean
+        shutdown marker.
 
         Raises `LogDirectoryError` if the directory is in use, is unreadable, or belongs to another
         node or cluster.
@@ -158,7 +159,10 @@ class LogDirectory:
     # -- logs -------------------------------------------------------------------------------------
 
     def space(self) -> tuple[int, int]:
-        """Return the total and usable bytes of this directory's volume. Raises `OSError`."""
+        """Return the total and usable bytes of the volume that contains this directory.
+
+        Raises `OSError` if the sizes cannot be read.
+        """
         return self.disk.total_space(self.path), self.disk.free_space(self.path)
 
     def log_path(self, topic: str, partition: int) -> str:
@@ -268,7 +272,11 @@ class LogDirectory:
         offset: int,
         is_wanted: Callable[[], bool] = lambda: True,
     ) -> None:
-        """Lower a log's checkpoints, then delete all of its data and restart it at `offset`."""
+        """Delete all data of a log and restart the log at `offset`.
+
+        The log's checkpointed offsets are first lowered to at most `offset`. If `is_wanted` returns
+        false after that, the log is left unchanged.
+        """
         await self.checkpoints.lower((topic, partition), offset, offset)
         if is_wanted():
             self.logs[topic, partition].truncate_fully_and_start_at(offset)
@@ -282,13 +290,18 @@ class LogDirectory:
         self._deleted.append((wall_ms + delay_ms, path))
 
     def discard_future(self, path: str, wall_ms: int) -> None:
-        """Schedule the unfinished copy of a moving log for deletion. Raises `OSError`."""
+        """Schedule the deletion of the unfinished copy of a log that was being moved to this
+        directory.
+
+        Raises `OSError` if the disk fails.
+        """
         deleted = path.removesuffix(FUTURE_SUFFIX) + DELETE_SUFFIX
         self.disk.rename(path, deleted)
         self._deleted.append((wall_ms, deleted))
 
     def set_aside(self, topic: str, partition: int, unique: UUID) -> str:
-        """Mark the directory of a partition that this broker does not host as stray.
+        """Rename the directory of a partition that is not assigned to this broker, to mark it as
+        stray.
 
         Return the directory's new path.
         """

@@ -28,7 +28,11 @@ class DirectoryCheckpoints:
         self.high_watermarks = self._high_watermarks.offsets
 
     def had_records(self, topic: str, partition: int) -> bool:
-        """Return whether records of the partition were flushed here, even if its log is gone."""
+        """Return whether the checkpoint shows that records of the partition were flushed in this
+        directory.
+
+        The result can be true even if the partition's log no longer exists.
+        """
         return self.recovery_points.offsets.get((topic, partition), 0) > 0
 
     def forget(self, topic: str, partition: int, *, durably: bool = False) -> None:
@@ -45,7 +49,11 @@ class DirectoryCheckpoints:
                 checkpoint.forget((topic, partition))
 
     async def lower(self, key: TopicPartition, recovery_point: int, log_start_offset: int) -> None:
-        """Lower a log's checkpointed offsets to at most these values, before truncating the log."""
+        """Lower a log's checkpointed recovery point and log start offset to at most the given
+        values.
+
+        Call this before truncating the log.
+        """
         # Repeat if a periodic checkpoint raised the offsets again, as the log is not truncated yet.
         while self.recovery_points.exceeds(key, recovery_point) or self.log_start_offsets.exceeds(
             key, log_start_offset
@@ -68,8 +76,8 @@ class DirectoryCheckpoints:
         await self.log_start_offsets.write({key: at for key, at in starts.items() if at})
 
     async def keep_log_starts(self, partitions: Iterable[TopicPartition]) -> None:
-        """Make the start offsets of these logs durable, so that a crash restores no deleted
-        records.
+        """Write the start offsets of the given logs to disk, so that deleted records do not
+        reappear after a crash.
         """
         wanted, durable = list(partitions), self.log_start_offsets.durable
         while any(

@@ -39,7 +39,9 @@ class LogChangedError(Exception):
 
 
 class OffsetGapError(Exception):
-    """Replicated batches skip offsets, but the log is not yet marked as allowed to have gaps."""
+    """Batches from the leader skip some offsets, but the follower's log is not yet allowed to have
+    gaps.
+    """
 
 
 class BatchAroundStartError(Exception):

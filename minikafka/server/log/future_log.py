@@ -24,7 +24,10 @@ COPY_STEP_BYTES = 256 << 10
 def create_future_log(
     directory: LogDirectory, source: PartitionLog, topic_id: UUID, unique: UUID, wall_ms: int
 ) -> PartitionLog:
-    """Create an empty future log for `source` in `directory`. Raises `OSError`."""
+    """Create an empty log in `directory`, into which the log `source` will be copied.
+
+    Raises `OSError` if the log cannot be created.
+    """
     disk = directory.disk
     name = renamed_directory_name(source.topic, source.partition, unique, FUTURE_SUFFIX)
     path = f"{directory.path}/{name}"
@@ -34,7 +37,9 @@ def create_future_log(
 
 
 def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) -> int:
-    """Copy the next batches to the future log. Return the bytes copied, or 0 if it has caught up.
+    """Copy the next batches from the original log to its copy, the future log.
+
+    Return the number of bytes copied, which is 0 if the future log has caught up.
 
     Raises `CorruptRecordError` for a corrupt batch and `OSError` for a disk failure.
     """
@@ -59,7 +64,7 @@ def copy_next_batches(source: PartitionLog, future: PartitionLog, wall_ms: int) 
 def replace_log(
     directory: LogDirectory, future: PartitionLog, source: PartitionLog, wall_ms: int
 ) -> PartitionLog:
-    """Promote a complete future log to be the partition's log, and return the reopened log.
+    """Make a complete copy (the future log) the partition's log, and return the reopened log.
 
     The copy and its new name are flushed first, because only then may `source` be deleted. The call
     blocks while the data since the last flush is written. Raises `OSError` on failure.

@@ -63,11 +63,11 @@ class OffsetIndex:
         return self.offsets[at - 1] & 0xFFFFFFFF, self.positions[at - 1] & 0xFFFFFFFF
 
     def batch_reaching(self, relative_offset: int) -> tuple[int, int] | None:
-        """Return the (relative last offset, position) of the batch that probably has the offset.
+        """Guess which batch contains `relative_offset`, without reading the log file.
 
-        This shortcut applies only where the entries are far apart. There, each batch has its own
-        entry, so the first entry that reaches `relative_offset` is likely the right batch.
-        Otherwise, return None.
+        Return that batch's (relative last offset, position). The guess is possible only where the
+        index entries are far apart. There, each batch usually has its own entry, so the first entry
+        at or after `relative_offset` probably refers to the right batch. Elsewhere, return None.
         """
         at = bisect_left(self.offsets, relative_offset)
         if at == 0 or at == len(self.offsets):
@@ -128,7 +128,7 @@ class TimeIndex:
         return len(self.timestamps)
 
     def add(self, timestamp: int, relative_offset: int) -> None:
-        """Add an entry, unless `timestamp` is not larger than the last entry's timestamp."""
+        """Add an entry if `timestamp` is larger than the timestamp of the last entry."""
         if timestamp > (self.timestamps[-1] if self.timestamps else -1):
             self.timestamps.append(timestamp)
             self.offsets.append(relative_offset)

@@ -97,9 +97,10 @@ def intact_size(segment: Segment, position: int, size: int) -> int:
 def verify_if_read_again(segment: Segment, position: int, size: int) -> None:
     """Check the CRC of the first batch of a read if the previous read started at the same position.
 
-    Only clients notice corruption that occurs while the broker is running. A client that cannot get
-    past a batch fetches it again, which lets the broker detect and log the problem. Raises
-    `CorruptLogError` on a mismatch.
+    The broker does not normally check CRCs when it serves data that it wrote itself, so clients are
+    the first to notice corruption of that data. A client that cannot get past a batch fetches it
+    again, which lets the broker detect and log the problem. Raises `CorruptLogError` if the CRC
+    does not match.
     """
     is_repeated, segment.last_read_position = segment.last_read_position == position, position
     if is_repeated and position != segment.crc_verified_position:

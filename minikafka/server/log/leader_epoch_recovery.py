@@ -42,7 +42,8 @@ def verified_leader_epochs(
     log_start_offset: int,
     log_end_offset: int,
 ) -> LeaderEpochs:
-    """Return `epochs` if it matches the batches, and otherwise rebuild it from the batches.
+    """Return the leader epoch cache `epochs` if it matches the log's batches, or else a rebuilt
+    cache.
 
     Unreadable batches are skipped. A client that fetches them gets an error.
     """

@@ -51,10 +51,14 @@ class LeaderEpochs:
         self.dirty = True
 
     def end_offset(self, epoch: int, log_end_offset: int) -> tuple[int, int]:
-        """Return the largest known epoch ≤ `epoch` and its end offset, for OffsetForLeaderEpoch.
+        """Return (leader epoch, end offset) for the requested `epoch`, as OffsetForLeaderEpoch
+        requires.
 
-        Return (-1, -1) if `epoch` is newer than all known epochs. If it is older than all of them,
-        return `epoch` itself with the start offset of the oldest known epoch.
+        The result is normally the largest known epoch that does not exceed `epoch`, and the offset
+        at which that epoch ends. The newest epoch ends at `log_end_offset`.
+
+        If `epoch` is older than all known epochs, return `epoch` itself and the start offset of the
+        oldest known epoch. If `epoch` is negative or newer than all known epochs, return (-1, -1).
         """
         if epoch < 0 or epoch > self.latest:
             return NO_EPOCH, NO_OFFSET
@@ -77,8 +81,9 @@ class LeaderEpochs:
             self.dirty = True
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """Remove the epochs before `start_offset`, and move the oldest remaining epoch's start
-        there.
+        """Remove the leader epochs that end at or before `start_offset`, the new log start offset.
+
+        If the oldest remaining epoch starts before that offset, change its start to that offset.
         """
         below = bisect_right(self._starts, start_offset)
         if below and self._starts[below - 1] < start_offset:

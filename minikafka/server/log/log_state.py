@@ -5,7 +5,9 @@ from typing import Any, Protocol
 
 
 class LogState(Protocol):
-    """The fields of `PartitionLog` that its components use. See that class for their meaning."""
+    """The fields of `PartitionLog` that its components use. `PartitionLog` documents their
+    meaning.
+    """
 
     topic: str
     partition: int

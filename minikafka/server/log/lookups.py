@@ -27,7 +27,9 @@ class RecordPosition(NamedTuple):
 def first_at_or_after(
     segments: Sequence[Segment], timestamp: int, start_offset: int
 ) -> RecordPosition | None:
-    """Return the first record from `start_offset` on with a timestamp ≥ `timestamp` (ms)."""
+    """Return the first record at or after `start_offset` whose timestamp is at least `timestamp`
+    (ms).
+    """
     for segment in segments:
         segment.load_timestamps()
         if segment.largest.timestamp >= timestamp:

@@ -42,7 +42,9 @@ class OffsetCheckpoint:
             await self.write(self.offsets)  # `forget` was called during the write.
 
     def _encode(self, offsets: Mapping[TopicPartition, int]) -> bytes:
-        """Encode the file. Reuse the formatted partition names if they have not changed."""
+        """Encode the checkpoint file. The formatted partition names are reused if the partitions
+        are unchanged.
+        """
         if (partitions := list(offsets)) != self._partitions:
             self._partitions, self._template = partitions, offsets_template(partitions)
         return self._template % tuple(offsets.values())

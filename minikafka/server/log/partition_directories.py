@@ -25,7 +25,10 @@ _NAME_LENGTH_MAX = 255
 
 
 class FoundPartition(NamedTuple):
-    """A partition directory found on disk. `topic_id` is None without `partition.metadata`."""
+    """A partition directory that was found on disk.
+
+    `topic_id` is None if the directory has no readable `partition.metadata` file.
+    """
 
     topic: str
     partition: int

@@ -249,7 +249,9 @@ class PartitionLog:
         self._unflushed.add(self.segments.active.files.path(LOG_SUFFIX))
 
     def _require_descriptor(self) -> None:
-        """Raise `OSError` if no file descriptor is available, so a truncation cannot fail halfway.
+        """Raise `OSError` if no file descriptor is available.
+
+        Checking this in advance keeps a truncation from failing halfway.
 
         A truncation needs only one descriptor at a time.
         """
@@ -263,7 +265,11 @@ class PartitionLog:
         return sum(self.apply_retention(wall_ms, high_watermark, len(self.segments.all)).values())
 
     def apply_retention(self, wall_ms: int, high_watermark: int, max_count: int) -> dict[str, int]:
-        """Apply retention to at most `max_count` segments. Return the deleted count per reason."""
+        """Delete at most `max_count` old segments according to the retention rules.
+
+        Return a dict that maps each reason for deletion to the number of segments that were deleted
+        for that reason.
+        """
         segments = self.segments
         counts = deletable_counts(
             segments.all,
@@ -295,7 +301,10 @@ class PartitionLog:
         return await self._unflushed.flush()
 
     def close(self, clean: bool = True) -> list[str]:
-        """Close the log. If `clean` is true, first write the indexes, snapshot and checkpoint.
+        """Close the log.
+
+        If `clean` is true, first write the indexes, a producer state snapshot and the leader epoch
+        checkpoint.
 
         Return the paths that must be flushed before the directory is marked as cleanly shut down. A
         clean close raises `OSError` if an earlier flush has failed.
@@ -340,5 +349,13 @@ class PartitionLog:
         return min(first, high_watermark)
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """Return the largest known epoch ≤ `epoch` and its end offset, or (-1, -1) if too new."""
+        """Return (leader epoch, end offset) for the requested `epoch`.
+
+        The result is normally the largest epoch in this log that does not exceed `epoch`, and the
+        offset at which that epoch ends.
+
+        If `epoch` is older than all epochs in the log, return `epoch` itself and the start offset
+        of the oldest epoch. If `epoch` is negative or newer than all epochs in the log, return (-1,
+        -1).
+        """
         return self.leader_epochs.end_offset(epoch, self.log_end_offset)

@@ -71,8 +71,9 @@ class LogReader:
 
         The result is limited to `max_bytes`. A partial batch at the end is omitted if the index
         shows where it starts and at least `min_bytes` remain. If the first batch is larger than
-        `max_bytes`, it is returned whole with `min_one_batch`, and otherwise nothing is returned.
-        Raises `OFFSET_OUT_OF_RANGE` if `offset` is before the log start or after the log end.
+        `max_bytes`, the result depends on `min_one_batch`: the whole batch is returned if it is
+        true, and nothing is returned if it is false. Raises `OFFSET_OUT_OF_RANGE` if `offset` is
+        before the log start or after the log end.
         """
         log, segments = self._log, self._segments
         end_offset = log.log_end_offset
@@ -150,7 +151,9 @@ class LogReader:
         verify_preexisting(segment, position, end, end_offset, self._leader_epochs)
 
     def earlier_batches(self, producer: ProducerState) -> list[CachedBatch]:
-        """Return the producer's batches in this epoch that precede its oldest cached batch."""
+        """Return a producer's batches in its current epoch that are older than its cached
+        batches.
+        """
         return earlier_batches(self._segments.all, producer)
 
     def end_of_read(self, offset: int, size: int) -> int:
@@ -183,11 +186,11 @@ class LogReader:
         return found
 
     def load_timestamps(self, until: int | None) -> Steps[None]:
-        """Load the segment timestamps that a search for `until` (ms) needs, or all of them for
-        None.
+        """Load the segment timestamps that are needed to search for the timestamp `until` (ms).
 
-        After startup, no timestamps are loaded, and each segment takes a few reads. This generator
-        does that work in steps, so that it does not block the event loop.
+        If `until` is None, load the timestamps of all segments. After startup, no timestamps are
+        loaded, and loading them takes a few reads per segment. This generator does that work in
+        steps, so that it does not block the event loop.
         """
         segments, at = self._segments.all, 0
         while at < len(segments):
@@ -205,12 +208,16 @@ class LogReader:
             at += 1
 
     def lookup_timestamp(self, timestamp: int, max_offset: int) -> RecordPosition | None:
-        """Return the first record below `max_offset` with a timestamp ≥ `timestamp` (ms)."""
+        """Return the first record below `max_offset` whose timestamp is at least `timestamp`
+        (ms).
+        """
         found = first_at_or_after(self._segments.all, timestamp, self._log.log_start_offset)
         return found if found is not None and found.offset < max_offset else None
 
     def max_timestamp_entry(self) -> RecordPosition | None:
-        """Return the first record with the log's largest timestamp, or None without timestamps."""
+        """Return the first record that has the log's largest timestamp, or None if no record has a
+        timestamp.
+        """
         return latest(self._segments.all)
 
 

@@ -145,7 +145,9 @@ def _cut_segment(
 
 
 def _drop_from(cut_files: CutFiles, segments: list[Segment], at: int, reason: str) -> None:
-    """Remove the segments from index `at` on, last first, so that a crash cannot leave a gap.
+    """Remove the segments from index `at` on.
+
+    The last segment is removed first, so that a crash cannot leave a gap in the log.
 
     The removal is flushed before the preceding segment is truncated or appended to.
     """
@@ -229,7 +231,8 @@ class SegmentRecovery:
         return self._end_offset, fault
 
     def _warn_of_unconfirmed_epoch(self, segment: Segment, last: BatchHeader) -> None:
-        """Log a warning if only the last batch has a leader epoch that the checkpoint lacks.
+        """Log a warning if the last batch starts a new leader epoch that is not in the epoch
+        checkpoint.
 
         The checkpoint may be out of date after a power failure, so the batch is kept, as in Apache
         Kafka.
@@ -245,7 +248,12 @@ class SegmentRecovery:
             )
 
     def _contradict(self, header: BatchHeader, following: BatchHeader) -> bool:
-        """Return whether a batch skips offsets or starts an epoch, and the next batch goes back."""
+        """Return whether a batch and the batch that follows it contradict each other.
+
+        They do if the first batch skips offsets and the second batch starts below the end of the
+        first. They also do if the first batch starts a new leader epoch and the second batch has a
+        lower epoch.
+        """
         leaves_gap = header.base_offset > self._end_offset
         begins_epoch = header.partition_leader_epoch > self._epoch
         return (leaves_gap and following.base_offset < header.next_offset) or (

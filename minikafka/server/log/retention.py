@@ -24,7 +24,9 @@ def deletable_counts(
     wall_ms: int,
     max_count: int,
 ) -> dict[str, int]:
-    """Return how many of the oldest segments to delete for each reason, at most `max_count` in all.
+    """Return the number of old segments to delete, separately for each reason for deletion.
+
+    The total is at most `max_count`.
 
     The rules apply in the same order as in Kafka. First come the segments that are entirely below
     the log start offset, regardless of the cleanup policy. Then `retention.bytes` applies, and
@@ -68,7 +70,10 @@ def deletable_counts(
 
 
 def largest_timestamp(disk: Disk, segment: Segment) -> int:
-    """Return the segment's largest timestamp, or its file's modification time if it has none."""
+    """Return the largest timestamp in a segment.
+
+    If the segment has no timestamps, return the modification time of its file.
+    """
     segment.load_timestamps()
     if segment.largest.timestamp >= 0:
         return segment.largest.timestamp

@@ -24,7 +24,10 @@ _LOG = logging.getLogger("minikafka.log")
 
 MAX_RELATIVE_OFFSET = 2**31 - 1
 ROLL_TIME_UNKNOWN = -(2**63) - 1
-"""A value for `roll_at` that is below any timestamp, so that the next append computes the limit."""
+"""A value for `Segment.roll_at` that is below any timestamp.
+
+It causes the next append to compute the real time at which the segment must roll.
+"""
 
 DEFAULT_INDEX_INTERVAL_BYTES = 4096
 NO_TIME_ENTRY = TimeEntry(NO_TIMESTAMP, -1)
@@ -120,9 +123,10 @@ class Segment:
         reserved_bytes: int = 0,
         file_suffix: str = "",
     ) -> "Segment":
-        """Create an empty segment and its `.log` file. The indexes are written on roll or close.
+        """Create an empty segment and its `.log` file.
 
-        Until then, the file is preallocated to `reserved_bytes` (see the `preallocate` setting).
+        The index files are written when the segment is rolled or closed. Until then, the `.log`
+        file is preallocated to `reserved_bytes` (see the `preallocate` setting).
         """
         segment = cls(disk, directory, base_offset, 0, wall_ms, file_suffix=file_suffix)
         segment._file = disk.open(segment.files.path(LOG_SUFFIX))
@@ -339,7 +343,9 @@ class Segment:
             raise self.corrupt(fault) from fault
 
     def corrupt(self, fault: NoBatchError) -> CorruptLogError:
-        """Build a `CorruptLogError` for this segment, and log the segment's first such error."""
+        """Build a `CorruptLogError` for this segment. If it is the segment's first such error, also
+        log it.
+        """
         path = self.files.path(LOG_SUFFIX)
         if not self.is_corruption_logged:
             self.is_corruption_logged = True

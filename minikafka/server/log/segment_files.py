@@ -45,7 +45,11 @@ class SegmentFiles:
         return [path for path in map(self.path, reversed(KINDS)) if self.disk.exists(path)]
 
     def rename(self, file_suffix: str) -> None:
-        """Change the suffix of all files. The `.log` file goes last, as it commits the rename."""
+        """Change the suffix of all of the segment's files.
+
+        The `.log` file is renamed last, because its name determines whether the rename counts as
+        complete.
+        """
         renamed = self._file_suffix
         for path in self.existing():
             self.disk.rename(path, path.removesuffix(renamed) + file_suffix)

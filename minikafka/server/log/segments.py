@@ -27,7 +27,8 @@ class LogSegments:
     Several values are cached for the append path. `segment_bytes` and `index_interval_bytes` come
     from the topic's settings. `recent_positions` maps the base offsets of the latest batches to
     their positions. `last_batch_epoch` is the leader epoch of the last batch, if that epoch is
-    checkpointed. The last two are reset whenever the list of segments changes.
+    checkpointed. `recent_positions` and `last_batch_epoch` are reset whenever the list of segments
+    changes.
 
     `truncation_count` counts the truncations, so that readers and flushes can detect that their
     results are stale. `wall_ms` is the most recent time that a caller has passed in.
@@ -162,10 +163,11 @@ class LogSegments:
     # -- rolling ----------------------------------------------------------------------------------
 
     def has_space(self, timestamp: int, last_offset: int, size: int, wall_ms: int) -> bool:
-        """Return whether the active segment certainly has space for `size` bytes up to
-        `last_offset`.
+        """Return whether a batch certainly fits into the active segment.
 
-        This is a quick check. If it returns False, `is_roll_due` decides.
+        The batch has `size` bytes and ends at `last_offset`. This is only a quick check. If it
+        returns False, the caller must use `is_roll_due` to find out whether a new segment is
+        needed.
         """
         segment = self.active
         return (
@@ -175,7 +177,7 @@ class LogSegments:
         )
 
     def is_roll_due(self, header: BatchHeader, last_offset: int, size: int, wall_ms: int) -> bool:
-        """Return whether the batch needs a new segment.
+        """Return whether a batch must be written to a new segment instead of the active segment.
 
         A segment rolls when it is too large or too old, its index is full, or the relative offset
         would overflow. An empty segment rolls only for the last reason.
@@ -278,7 +280,10 @@ class LogSegments:
         return segment
 
     def _delete(self, segments: Sequence[Segment]) -> None:
-        """Rename the segments' files for later removal. Regions being sent stay readable."""
+        """Rename the files of the given segments, so that they are removed later.
+
+        Data from these files that is still being sent to clients stays readable.
+        """
         due_ms = self.wall_ms + self.settings.file_delete_delay_ms
         paths = []
         for segment in segments:

@@ -103,7 +103,9 @@ class UnflushedFiles:
             log.recovery_point = max(log.recovery_point, end_offset)
 
     def require_no_failure(self) -> None:
-        """Raise `OSError` if an earlier flush failed, as the log's durability is then unknown."""
+        """Raise `OSError` if an earlier flush failed, because the log's data may then not be on
+        disk.
+        """
         if self._failure is not None:
             raise self._failure
 

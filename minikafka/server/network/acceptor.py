@@ -10,7 +10,8 @@ from minikafka.server.network.mute_state import NOT_ADMITTED
 from minikafka.server.network.port import Port
 
 WAITING_MAX: Final = 500
-"""The maximum number of connections that may wait on one listener. Further ones are closed.
+"""The maximum number of connections that may wait on one listener. Additional connections are
+closed.
 
 Kafka leaves such connections in the kernel's queue, which `socket.listen.backlog.size` limits.
 """
@@ -40,7 +41,10 @@ class Acceptor:
         self._rate_timer: asyncio.TimerHandle | None = None
 
     def admit_or_queue(self, connection: Connection, now_ms: int) -> bool:
-        """Return True if a new connection can be admitted now. Otherwise, queue and mute it."""
+        """Return True if a new connection can be admitted now.
+
+        Otherwise, add the connection to the queue, pause its requests, and return False.
+        """
         if not self.waiting and self._is_next_allowed(now_ms):
             return True
         connection.mute(NOT_ADMITTED)
@@ -58,7 +62,9 @@ class Acceptor:
             self._enter(connection)
 
     def limits_changed(self) -> None:
-        """Cancel the current rate delay, because the connection rate limit may have changed."""
+        """Stop delaying connections for the old connection rate limit, because the limit may have
+        changed.
+        """
         if self._rate_timer is not None:
             self._rate_timer.cancel()
             self._rate_is_met()
@@ -72,7 +78,10 @@ class Acceptor:
             self._rate_timer = None
 
     def _is_next_allowed(self, now_ms: int) -> bool:
-        """Return whether the next connection can be admitted. Start a timer if rate-limited."""
+        """Return whether the next connection can be admitted now.
+
+        If the connection rate limit requires a delay, start a timer for that delay.
+        """
         if not self._first_is_recorded:
             wait_ms = self._quotas.record(self.name, now_ms)
             self._first_is_recorded = True

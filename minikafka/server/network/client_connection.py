@@ -1,4 +1,6 @@
-"""The interface of a client connection, for request handlers and the connection's own parts."""
+"""The interface of a client connection, as used by request handlers and by the connection's
+components.
+"""
 
 import logging
 from collections.abc import Callable
@@ -45,7 +47,10 @@ class ClientConnection(Protocol):
         ...
 
     def mute(self, reason: int = MUTED) -> None:
-        """Stop processing requests until `unmute`. Most reasons also pause reading."""
+        """Stop processing this connection's requests until `unmute` is called with the same reason.
+
+        For most reasons, the broker also stops reading from the socket.
+        """
         ...
 
     def unmute(self, reason: int = MUTED) -> None:

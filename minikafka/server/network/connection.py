@@ -38,7 +38,10 @@ class ConnectionServer(RequestServer, Protocol):
     pending_authentications: PendingAuthentications
 
     def admit(self, connection: "Connection") -> str | None:
-        """Admit or queue a new connection and return None, or return the reason to reject it."""
+        """Admit a new connection, or queue it until the connection limits allow it.
+
+        Return None in both cases. If the connection must be rejected, return the reason.
+        """
         ...
 
     def forget(self, connection: "Connection") -> None:
@@ -141,7 +144,10 @@ class Connection(asyncio.BufferedProtocol):
         self._end()
 
     def pause_writing(self) -> None:
-        """Pause request processing because the client reads too slowly. A write may call this."""
+        """Pause request processing, because the client is reading its responses too slowly.
+
+        The transport may call this method from inside a write.
+        """
         self.mute_state.reasons |= WRITE_PAUSED
 
     def resume_writing(self) -> None:
@@ -187,14 +193,19 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def busy(self) -> bool:
-        """Whether the client is waiting for the broker, because of a pending request or muting."""
+        """Whether the client is waiting for the broker, because a request is pending or the
+        connection is muted.
+        """
         reasons = self.mute_state.reasons
         if reasons & (WRITE_PAUSED | SENDING):
             return False
         return bool(self.responses) or reasons & (MUTED | OUT_OF_MEMORY) != 0
 
     def mute(self, reason: int = MUTED) -> None:
-        """Stop processing requests until `unmute`. Most reasons also pause reading."""
+        """Stop processing this connection's requests until `unmute` is called with the same reason.
+
+        For most reasons, the broker also stops reading from the socket.
+        """
         self.mute_state.reasons |= reason
         self.mute_state.update_reading()
 
@@ -206,7 +217,11 @@ class Connection(asyncio.BufferedProtocol):
             self.mute_state.update_reading()
 
     def serve_waiting(self) -> None:
-        """Retry the received requests that could not be processed earlier, or finish draining."""
+        """Retry the received requests that could not be processed earlier.
+
+        If the connection is being drained, close it instead, provided that no responses are
+        pending.
+        """
         state = self.mute_state
         if state.reasons & DRAINING:
             self._close_if_drained()
@@ -214,7 +229,9 @@ class Connection(asyncio.BufferedProtocol):
             self.receiver.serve_waiting_soon()
 
     def drain(self) -> None:
-        """Stop processing new requests, and close the connection after the pending responses."""
+        """Stop processing new requests, and close the connection after the pending responses have
+        been sent.
+        """
         self.mute(DRAINING)
         self._close_if_drained()
 

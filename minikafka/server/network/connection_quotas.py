@@ -19,7 +19,10 @@ from minikafka.server.network.connection_rate import ConnectionRate
 from minikafka.server.network.limits import UNLIMITED, ListenerLimits, NetworkLimits
 
 _RATES_KEPT: Final = 10_000
-"""The number of IP addresses whose rates are tracked. Inactive addresses are dropped first."""
+"""The maximum number of IP addresses whose connection rates are tracked.
+
+When the limit is reached, inactive addresses are dropped first.
+"""
 
 
 class Refusal(NamedTuple):
@@ -102,7 +105,10 @@ class ConnectionQuotas:
         return self.total < self._limits.max_connections or self.is_protected(listener)
 
     def excess(self) -> int:
-        """Return the number of connections above `max.connections`, negative if below the limit."""
+        """Return by how many connections the broker exceeds `max.connections`.
+
+        The result is negative if the broker is below the limit.
+        """
         return self.total - self._limits.max_connections
 
     # --- limits that close connections

@@ -33,7 +33,10 @@ class ConnectionRate:
         self._samples[-1][1] -= 1
 
     def throttle_time_ms(self, limit: int, now_ms: int) -> int:
-        """Return the wait in ms until the rate is within `limit`, capped at one sample's length."""
+        """Return how many milliseconds to wait until the connection rate is within `limit`.
+
+        The result is at most the length of one sample.
+        """
         samples = self._samples
         while samples and now_ms - samples[0][0] >= self._sample_count * self._sample_ms:
             samples.popleft()

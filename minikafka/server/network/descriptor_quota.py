@@ -20,9 +20,14 @@ logger = logging.getLogger("minikafka.network.descriptor_quota")
 
 _SCAN_INTERVAL_S: Final = 0.5
 _SILENT_S: Final = 0.5
-"""The idle time after which a connection that never received a response may be evicted."""
+"""The idle time after which a connection that never got a response may be closed to free its
+descriptor.
+"""
 _IDLE_S: Final = 10.0
-"""The idle time after which any connection may be evicted. It exceeds the heartbeat interval."""
+"""The idle time after which any connection may be closed to free its file descriptor.
+
+It is longer than the interval at which clients send heartbeats.
+"""
 _WARN_EVERY_S: Final = 60.0
 
 

@@ -32,9 +32,10 @@ def is_produce(frame: memoryview) -> bool:
 
 
 class ResponseQueue(list["Exchange"]):
-    """The exchanges of a connection whose responses have not been sent, in request order.
+    """The pending requests of one connection whose responses have not been sent, in request order.
 
-    An exchange is never added if the queue is empty and its handler responds immediately.
+    Each entry is an `Exchange`. As a shortcut, a request is not added if the queue is empty and the
+    request's handler responds immediately.
     """
 
     __slots__ = ("connection", "mute_state", "sender")
@@ -188,7 +189,11 @@ class Exchange:
         return self._parts
 
     def lose(self) -> None:
-        """Handle a closed connection: release the unsent response or run the close callback."""
+        """Clean up after the connection has closed.
+
+        If the response is ready but unsent, release it. If the handler has not responded yet, run
+        its `when_closed` callback.
+        """
         state, self.state = self.state, DONE
         if state == READY:
             release_regions(self._parts)

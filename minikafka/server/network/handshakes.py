@@ -10,9 +10,10 @@ from typing import Final, Protocol
 
 HANDSHAKE_TIMEOUT_S: Final = 30.0
 BEGUN_MAX: Final = 1024
-"""The maximum number of handshakes in progress. Beyond it, the oldest is aborted.
+"""The maximum number of TLS handshakes in progress.
 
-OpenSSL holds about 50 KiB of memory for each.
+If there are more, the oldest handshake is aborted. OpenSSL holds about 50 KiB of memory for each
+handshake.
 """
 
 _SLICE_MIN_S: Final = 0.001

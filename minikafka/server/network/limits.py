@@ -8,7 +8,10 @@ SendPath = Literal["auto", "write", "sendfile"]
 UNLIMITED = 2**31 - 1
 OS_DEFAULT = -1
 LISTEN_BACKLOG = 4096
-"""The default maximum backlog on Linux. A client beyond the backlog retries after one second."""
+"""The default limit on Linux for the queue of connections that have not been accepted yet.
+
+A client that does not fit into the queue retries after one second.
+"""
 
 
 class ListenerLimits(NamedTuple):

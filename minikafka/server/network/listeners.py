@@ -80,7 +80,10 @@ class Listeners:
         ]
 
     def outdated(self) -> list[str]:
-        """Return the names of the listeners that were removed from the settings, even briefly."""
+        """Return the names of the open listeners that have been removed from the settings.
+
+        This includes listeners that were added to the settings again afterwards.
+        """
         return [
             name for name, each in self._security_of.items() if not self._security.follows(each)
         ]
@@ -184,7 +187,10 @@ class Listeners:
         return endpoints
 
     def of_controller(self) -> list[Endpoint]:
-        """Return the endpoints that the controller registers, preferring advertised addresses."""
+        """Return the endpoints that the controller includes in its registration.
+
+        If a listener has an advertised address, that address is used.
+        """
         settings = self._settings
         protocols = {found.name: found.security_protocol for found in settings.listeners}
         advertised = {found.name: found for found in settings.advertised_listeners}
@@ -197,7 +203,10 @@ class Listeners:
 
 
 def reachable_host(host: str) -> str:
-    """Return the host for clients to connect to: this machine's name if `host` is a wildcard."""
+    """Return the host name that clients should connect to.
+
+    That is this machine's name if `host` is a wildcard address, and `host` itself otherwise.
+    """
     return socket.gethostname() if host in ("", "0.0.0.0", "::") else host
 
 
@@ -272,9 +281,11 @@ def network_limits(settings: BrokerSettings) -> NetworkLimits:
 
 
 def _explicit_or(settings: BrokerSettings, key: str, otherwise: int) -> int:
-    """Return a socket setting if it was set explicitly, and `otherwise` instead of Kafka's default.
+    """Return the value of a socket setting if the user set it explicitly, or else return
+    `otherwise`.
 
-    Kafka's 100 KiB buffers disable the kernel's auto-tuning, so a megabyte would take several event
-    loop iterations. Kafka's backlog of 50 is only sufficient with a dedicated acceptor thread.
+    Kafka's defaults are deliberately not used. Its 100 KiB socket buffers disable the kernel's
+    auto-tuning, so transferring a megabyte would take several event loop iterations. Its listen
+    backlog of 50 is only sufficient with a dedicated acceptor thread.
     """
     return int(settings.value(key)) if key in settings.originals else otherwise

@@ -44,7 +44,10 @@ class MemoryOwner(Protocol):
     """A connection that can wait for request memory."""
 
     def memory_granted(self, size: int) -> None:
-        """Receive the `size` bytes that an earlier call to `MemoryPool.grow` could not grant."""
+        """Notify the connection that it has been granted the `size` bytes for which it was waiting.
+
+        See `MemoryPool.grow`.
+        """
         ...
 
 
@@ -128,9 +131,10 @@ class MemoryPool:
         return buffer
 
     def grow(self, owner: MemoryOwner, buffer: RequestBuffer) -> bool:
-        """Grant more memory to a buffer. If none is available, queue the owner and return False.
+        """Grant more memory to a request buffer.
 
-        A queued owner later receives a call to `memory_granted`.
+        If no memory is available, add the buffer's connection to the wait queue and return False.
+        The pool later calls that connection's `memory_granted` method.
         """
         extra = buffer.next_grant()
         if self.overdraft_owner is not owner and not self._try_common(extra):
@@ -145,7 +149,7 @@ class MemoryPool:
         return True
 
     def charge(self, size: int) -> None:
-        """Count `size` bytes against the budget, even if that exceeds the budget."""
+        """Count `size` bytes as used request memory, even if that exceeds the memory budget."""
         self.held_bytes += size
         if self.used_bytes > self._common_bytes:
             self.drop_spares()
@@ -203,8 +207,10 @@ class MemoryPool:
             owner.memory_granted(size)
 
     def _allocate_in_spare(self, size: int, filled: int) -> RequestBuffer | None:
-        """Return a fully granted buffer in the most recent spare mapping, or None if it does not
-        fit.
+        """Allocate a request buffer in the most recently freed memory mapping, and grant its full
+        size.
+
+        Return None if the request does not fit into that mapping.
         """
         spares = self._spares
         if not spares or self._waiting:

@@ -17,7 +17,10 @@ NOT_ADMITTED: Final = 64  # A connection count or rate limit has been reached.
 THROTTLED: Final = 128  # The client has exceeded a quota.
 
 _STOPS_READING: Final = MUTED | THROTTLED | OUT_OF_MEMORY | DRAINING
-"""The reasons that pause reading immediately. The others pause it once a full request waits."""
+"""The reasons for muting a connection that stop reading from its socket immediately.
+
+With any other reason, reading stops only when a complete request is waiting to be processed.
+"""
 
 
 class MuteState:

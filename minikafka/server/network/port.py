@@ -41,7 +41,9 @@ class DescriptorBudget(Protocol):
 
 
 class Port:
-    """A port that is bound on all addresses of a host. Clients are refused until `start`."""
+    """A port that is bound on all addresses of a host. Connections are refused until `start` is
+    called.
+    """
 
     def __init__(
         self,
@@ -147,8 +149,8 @@ async def bind(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Serve
 async def _bind_one_number(new_protocol: NewProtocol, host: str, port: int) -> asyncio.Server:
     """Bind the same port number on all addresses of `host`.
 
-    For port 0, the event loop picks a different port for each address family, so retry until they
-    match.
+    If the requested port is 0, the event loop may pick a different port for each address family.
+    This function then retries until all addresses have the same port.
     """
     loop, wanted = asyncio.get_running_loop(), port
     for attempt in range(_SAME_PORT_TRIES):

@@ -35,10 +35,11 @@ from minikafka.runtime.disk import FileRegion
 from minikafka.server.network.limits import SendPath
 
 READ_BYTES: Final = 512 << 10
-"""The number of bytes to read from a file at a time.
+"""The number of bytes to read from a file at a time when sending it to a client.
 
-The next chunk is read only after the transport has sent almost all of this one. A stalled consumer
-therefore costs one chunk, plus asyncio's copy of it.
+The next chunk is read only after the transport has sent almost all of the previous chunk. A
+consumer that stops reading therefore occupies the memory of one chunk, plus asyncio's copy of that
+chunk.
 """
 
 _SENDFILE_FROM_BYTES: Final = 256 << 10
@@ -242,7 +243,10 @@ class SendfileSender:
         return sent
 
     def take_rest(self) -> tuple[deque[Part], int]:
-        """Remove and return the unsent parts, with the bytes already sent from the first part."""
+        """Remove the unsent parts of the responses from this sender.
+
+        Return those parts, and the number of bytes of the first part that have already been sent.
+        """
         rest, self.parts = self.parts, deque()
         return rest, self.position
 

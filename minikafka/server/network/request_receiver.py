@@ -85,8 +85,8 @@ class RequestReceiver:
 
     @property
     def buffer_bytes(self) -> int:
-        """The size of the request that occupies a buffer from the memory pool, or 0 if there is
-        none.
+        """The size of the request for which this connection holds a pool buffer, or 0 if it holds
+        no buffer.
         """
         return self._buffer.size if self._buffer is not None else 0
 
@@ -120,7 +120,9 @@ class RequestReceiver:
             self._keep(rest)
 
     def _serve_frames(self, data: memoryview, end: int) -> memoryview:
-        """Dispatch the complete frames in `data[:end]` that may run now, and return the rest."""
+        """Dispatch the complete requests in `data[:end]` that may run now, and return the
+        unprocessed bytes.
+        """
         server, queue = self._server, self._queue
         position = 0
         queue.sender.collected = []
@@ -166,7 +168,10 @@ class RequestReceiver:
         )
 
     def _keep(self, rest: memoryview) -> None:
-        """Save the unprocessed bytes of a read: waiting frames or the start of a frame."""
+        """Save the received bytes that could not be processed yet.
+
+        They are either complete requests that must wait, or the beginning of a request.
+        """
         if self._queue.mute_state.reasons & CLOSED:
             return
         arrived = len(rest) - PREFIX_BYTES
@@ -218,8 +223,9 @@ class RequestReceiver:
     # --- waiting frames
 
     def serve_waiting_soon(self) -> None:
-        """Retry the waiting frames in the next event loop iteration, to avoid re-entering the
-        caller.
+        """Retry the waiting requests in the next event loop iteration.
+
+        The delay keeps request handlers from running inside the code that calls this method.
         """
         if not self._resuming:
             self._resuming = True
@@ -266,5 +272,8 @@ def _starts_with_whole_frame(data: memoryview) -> bool:
 
 
 def _size_of_read(waiting: memoryview) -> int:
-    """Return the memory charged for the waiting frames, which is the size of the whole buffer."""
+    """Return the amount of request memory that the waiting requests occupy.
+
+    That is the size of the whole buffer that contains them.
+    """
     return memoryview(waiting.obj).nbytes

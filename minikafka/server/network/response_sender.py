@@ -33,10 +33,15 @@ logger = logging.getLogger("minikafka.network.response_sender")
 _pack_size = Struct(">i").pack
 
 _JOINED_MAX_BYTES: Final = 64 << 10
-"""The limit for combined responses, which is what a transport buffers before it pauses writing."""
+"""The maximum number of bytes of responses that are combined into one write.
+
+It equals the amount that a transport buffers before it pauses writing.
+"""
 
 _UNJOINED_FROM_BYTES: Final = 32 << 10
-"""Responses of at least this size are written separately, as a copy costs more than a write."""
+"""Responses of at least this size are written separately, because copying them costs more than a
+write.
+"""
 
 
 class ResponseSender:
@@ -192,7 +197,8 @@ class ResponseSender:
 def _duplicate_socket(transport: asyncio.BaseTransport) -> socket | None:
     """Duplicate the transport's socket, or return None if too many descriptors are in use.
 
-    A new descriptor gets the lowest free number, so that number serves as a cheap usage check.
+    A new descriptor gets the lowest free number, so a high number is a cheap sign that many
+    descriptors are in use.
     """
     duplicate: socket = transport.get_extra_info("socket").dup()
     if duplicate.fileno() < descriptor_shares().duplicates:

@@ -29,8 +29,9 @@ class PendingAuthentications:
     """The connections of a server that have not authenticated yet, oldest first.
 
     Each connection must authenticate within `AUTHENTICATION_TIMEOUT_S`. If there are too many, the
-    oldest is closed. If they use too much memory, the largest user is closed. Normal clients
-    authenticate quickly with small requests, so they are not affected.
+    oldest connection is closed. If they use too much memory together, the connection that uses the
+    most is closed. Normal clients authenticate quickly with small requests, so they are not
+    affected.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -69,7 +70,9 @@ class PendingAuthentications:
             )
 
     def remove(self, connection: ClientConnection) -> None:
-        """Stop tracking a connection that has authenticated or closed. Ignore unknown ones."""
+        """Stop tracking a connection that has authenticated or closed. Do nothing if it is not
+        being tracked.
+        """
         if (timer := self._timers.pop(connection, None)) is not None:
             timer.cancel()
             self._held_bytes -= self._held.pop(connection, 0)
@@ -125,7 +128,10 @@ class SaslGate:
             exchange.answer([reply.frame or b""])
 
     def holds(self, size: int) -> None:
-        """Report the connection's request memory to the limit for unauthenticated connections."""
+        """Report how much request memory this connection holds.
+
+        The amount counts against the memory limit for unauthenticated connections.
+        """
         self._pending.holds(self._connection, size)
 
     def _frame_limit(self) -> int:

@@ -86,8 +86,9 @@ class Server:
         security: ListenerSecurity = PLAINTEXT,
         accept: bool = True,
     ) -> int:
-        """Bind a port for the listener `name` and return the port number. A listener can have
-        several.
+        """Bind a port for the listener `name`, and return the port number.
+
+        One listener can have several ports.
 
         If `port` is 0, the system picks a free port. An empty `host` means all IPv4 and IPv6
         interfaces. If `accept` is false, clients are refused until `accept()` is called. Raises
@@ -121,7 +122,9 @@ class Server:
         self._acceptors[name].ports.pop(port).close()
 
     def remove_listener(self, name: str) -> None:
-        """Close a listener's ports, and close its connections after their pending responses."""
+        """Close a listener's ports, and close each of its connections after its pending responses
+        are sent.
+        """
         acceptor = self._acceptors.pop(name)
         acceptor.close()
         self.quotas.listeners.discard(name)
@@ -153,7 +156,10 @@ class Server:
             acceptor.admit_waiting()
 
     def admit(self, connection: Connection) -> str | None:
-        """Admit or queue a new connection and return None, or return the reason to reject it."""
+        """Admit a new connection, or queue it until the connection limits allow it.
+
+        Return None in both cases. If the connection must be rejected, return the reason.
+        """
         if self._draining:
             self.refused_count += 1
             return "the broker is shutting down"
@@ -168,9 +174,10 @@ class Server:
         return None
 
     def _enter(self, connection: Connection, now: float) -> str | None:
-        """Apply the per-IP limits and register the connection. Return the reason to close it now.
+        """Apply the per-IP limits to a new connection, and register the connection.
 
-        Return None if the connection was admitted, or will be closed after a throttle delay.
+        If the connection must be closed immediately, return the reason. Return None if it was
+        admitted, or if it will be closed after a throttle delay.
         """
         refusal = self.quotas.admit(connection.listener, connection.peer[0], int(now * 1000))
         if refusal is None:
@@ -199,7 +206,12 @@ class Server:
             connection.unmute(NOT_ADMITTED)
 
     def _close_excess(self) -> None:
-        """Close the connections above `max.connections`, longest idle first (KIP-402)."""
+        """Close connections while the broker has more than `max.connections` (KIP-402).
+
+        The connections that have been idle longest are closed first. Busy connections are closed
+        only if that is not enough. Connections on the protected inter-broker listener are never
+        closed.
+        """
         count = self.quotas.excess()
         if count <= 0:
             return
@@ -227,7 +239,9 @@ class Server:
             self._acceptors[connection.listener].waiting.pop(connection, None)
 
     async def drain(self, timeout_s: float) -> None:
-        """Stop accepting, wait up to `timeout_s` for pending responses, and close everything."""
+        """Stop accepting connections, wait up to `timeout_s` for pending responses, and close all
+        connections.
+        """
         self._stop_listening()
         for connection in list(self.connections):
             connection.drain()
@@ -251,7 +265,7 @@ class Server:
             await self._empty
 
     def close(self) -> None:
-        """Stop accepting and abort all connections."""
+        """Stop accepting new connections and abort all existing connections."""
         self._stop_listening()
         if self._idle_check_timer is not None:
             self._idle_check_timer.cancel()
@@ -314,7 +328,9 @@ class Server:
         self._schedule_idle_check()
 
     def _limit_overdraft(self, now: float) -> None:
-        """Abort the request that exceeds the memory budget if it blocks other requests too long."""
+        """Abort the one request that may exceed the memory budget, if it has blocked other requests
+        for too long.
+        """
         owner = self.memory.overdraft_owner
         if self._overdraft is None or self._overdraft[0] is not owner:
             self._overdraft = (owner, now)

@@ -22,7 +22,10 @@ _HANDSHAKE_MAX_BYTES: Final = 128 << 10
 
 _HANDSHAKE_RECORD: Final = 0x16
 _INTERNAL_ERROR_ALERT: Final = bytes.fromhex("15030300020250")
-"""The alert that Kafka sends to plaintext clients, which then tell their users to enable TLS."""
+"""The TLS alert that Kafka sends to a plaintext client.
+
+Clients recognize this alert and advise their users to enable TLS.
+"""
 _UNKNOWN_CA_ALERT: Final = bytes.fromhex("15030300020230")
 _BAD_CERTIFICATE_ALERT: Final = bytes.fromhex("1503030002022a")
 
@@ -96,7 +99,10 @@ class TlsSession:
         raise HandshakeRefused(reason)
 
     def principal(self) -> KafkaPrincipal:
-        """Return the principal from the client's certificate. Raises `HandshakeRefused`."""
+        """Return the principal from the client's certificate.
+
+        Raises `HandshakeRefused` if no principal can be determined.
+        """
         assert self._contexts is not None, "the handshake must be complete"
         try:
             return self._contexts.principal_of(self._tls.getpeercert(binary_form=True))

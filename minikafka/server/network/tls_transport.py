@@ -67,7 +67,9 @@ class TlsTransport(asyncio.BufferedProtocol):
     # --- protocol callbacks from the event loop
 
     def connection_made(self, transport: Any) -> None:
-        """Announce the new socket to the connection, which subjects it to the connection limits."""
+        """Pass the new socket to the `Connection`, which checks it against the connection
+        limits.
+        """
         self._transport = transport
         # This class has the methods that it needs.
         self.connection.connection_made(self)  # type: ignore[arg-type]
@@ -136,7 +138,11 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._deliver_and_resume()
 
     def give_up(self, reason: str) -> None:
-        """Abort the handshake. Log at debug level if the client sent nothing, like a port check."""
+        """Abort the TLS handshake.
+
+        If the client has sent nothing, as with a check for an open port, the failure is logged only
+        at debug level.
+        """
         has_begun = self._session.handshake_bytes
         self.connection.abort(reason, logging.INFO if has_begun else logging.DEBUG)
 
@@ -206,8 +212,9 @@ class TlsTransport(asyncio.BufferedProtocol):
         return self._state is _State.ENDED or self._transport.is_closing()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return transport information like asyncio's TLS transport. "sslcontext" disables
-        sendfile.
+        """Return information about the transport, like asyncio's TLS transport does.
+
+        The key "sslcontext" has a value, which keeps the connection from using sendfile.
         """
         if name == "sslcontext":
             return self._factory.contexts.server

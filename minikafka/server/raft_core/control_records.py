@@ -65,7 +65,10 @@ def decode_control_record(key: Buffer, value: Buffer) -> ControlRecord | None:
 def leader_change_record(
     leader_id: int, voter_ids: Iterable[int], granted: Iterable[int]
 ) -> ControlRecord:
-    """Build the first record of an epoch, which lists the leader, the voters and their votes."""
+    """Build the LeaderChange record that starts an epoch.
+
+    The record lists the leader, all voters, and the voters that voted for the leader.
+    """
     voter = leader_change_message.Voter
     return LEADER_CHANGE, leader_change_message.LeaderChangeMessage(
         leader_id=leader_id,

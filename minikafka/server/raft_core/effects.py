@@ -48,7 +48,10 @@ class ControlBatch:
 
 
 class ReplicatedBatches:
-    """Batches fetched from the leader, to append unchanged. `data` is valid only in this step."""
+    """Batches that were fetched from the leader and must be appended unchanged.
+
+    `data` is valid only during the current step of the state machine.
+    """
 
     __slots__ = ("base_offset", "data", "epoch", "record_count")
 
@@ -167,8 +170,8 @@ class Elected:
     """Signals that this node is the leader of `epoch`, which starts at `epoch_start_offset`.
 
     All earlier records are in this node's log and will be committed with the epoch's first record.
-    The controller can therefore start deciding requests immediately, and responds once its
-    decisions are committed.
+    The controller can therefore start processing requests immediately. It responds to each request
+    once the resulting records are committed.
     """
 
     __slots__ = ("epoch", "epoch_start_offset")
@@ -200,7 +203,10 @@ Apply: TypeAlias = Elected | Deposed | Committed
 
 
 class Effects:
-    """The result of one step. The driver must run the next step no later than `timer_at_ms`."""
+    """The result of one step of the Raft state machine.
+
+    The driver must run the next step no later than `timer_at_ms`.
+    """
 
     __slots__ = ("apply", "persist", "send", "timer_at_ms")
 

@@ -26,7 +26,11 @@ def vote_request(
     end_offset: int,
     pre_vote: bool,
 ) -> vote.VoteRequest:
-    """Build a Vote request. `epoch` is the sender's epoch, which a pre-vote does not increment."""
+    """Build a Vote request.
+
+    `epoch` is the sender's current epoch. For a pre-vote, the sender has not incremented its epoch
+    yet.
+    """
     data = vote.VoteRequestPartitionData(
         partition_index=METADATA_PARTITION,
         replica_epoch=epoch,

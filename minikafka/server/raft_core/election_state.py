@@ -21,7 +21,10 @@ NO_NODE = -1
 
 
 class ElectionState(NamedTuple):
-    """An epoch, its known leader and this node's vote in it. NO_NODE means no leader or no vote."""
+    """An epoch, the leader of that epoch, and the replica that this node voted for in that epoch.
+
+    `NO_NODE` means that no leader is known, or that this node has not voted.
+    """
 
     epoch: int = 0
     leader_id: int = NO_NODE

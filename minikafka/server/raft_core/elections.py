@@ -61,9 +61,9 @@ class Elections:
     # --- starting an election
 
     def start(self) -> None:
-        """Enter the initial state.
+        """Put the node into its initial Raft state.
 
-        A sole voter elects itself, and other nodes look for a leader.
+        If the node is the only voter, it elects itself. Otherwise, it looks for a leader.
         """
         quorum = self._quorum
         if quorum.voters.is_only_voter(quorum.node_id, quorum.directory_id):
@@ -208,7 +208,10 @@ class Elections:
         self._become_leader(state.epoch, tuple(state.granting_voters))
 
     def _election_lost(self, state: CandidateState) -> None:
-        """Back off so that another candidate can win. Votes that arrive late still count."""
+        """Wait after losing an election, so that another candidate can win.
+
+        Votes for this node that arrive during the wait still count.
+        """
         if not state.is_backing_off:
             state.is_backing_off = True
             state.deadline_ms = self._quorum.now_ms + self._next_backoff_ms()

@@ -121,7 +121,7 @@ class ApiVersionsReceived:
 
 
 class KRaftVersionUpgradeRequested:
-    """The controller wants to finalize kraft.version at `level`.
+    """The controller wants to upgrade the feature `kraft.version` to `level`.
 
     The controller must check `RaftNode.can_upgrade_kraft_version` first.
     """

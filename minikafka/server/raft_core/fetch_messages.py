@@ -29,7 +29,10 @@ def fetch_request(
     max_wait_ms: int,
     max_bytes: int,
 ) -> fetch.FetchRequest:
-    """Build a Fetch request for `offset`, which confirms that all earlier records are on disk."""
+    """Build a Fetch request for `offset`.
+
+    By sending the request, this node confirms that it has all earlier records on disk.
+    """
     partition = fetch.FetchPartition(
         partition=METADATA_PARTITION,
         current_leader_epoch=epoch,
@@ -132,7 +135,10 @@ def fetch_snapshot_request(
     position: int,
     max_bytes: int,
 ) -> fetch_snapshot.FetchSnapshotRequest:
-    """Build a request for the bytes of `snapshot`, an (end offset, epoch) pair, from `position`."""
+    """Build a FetchSnapshot request for the bytes of a snapshot from `position` on.
+
+    `snapshot` identifies the snapshot by its (end offset, epoch).
+    """
     partition = fetch_snapshot.FetchSnapshotRequestPartitionSnapshot(
         partition=METADATA_PARTITION,
         current_leader_epoch=epoch,
@@ -151,7 +157,9 @@ def fetch_snapshot_request(
 def fetch_snapshot_response(
     leader: LeaderAndEpoch, error: ErrorCode = ErrorCode.NONE
 ) -> fetch_snapshot.FetchSnapshotResponse:
-    """Build a FetchSnapshot response without data, which the driver adds from the file."""
+    """Build a FetchSnapshot response without data. The driver later adds the data from the snapshot
+    file.
+    """
     data = fetch_snapshot.FetchSnapshotResponsePartitionSnapshot(
         index=METADATA_PARTITION,
         error_code=error,

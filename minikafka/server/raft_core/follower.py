@@ -63,7 +63,11 @@ class Follower:
     # --- requests
 
     def next_request_ms(self) -> int:
-        """Return when the next request is due, or NEVER while awaiting a response or the disk."""
+        """Return the time at which this follower's next request is due.
+
+        Return `NEVER` while the node is not fetching, or while it is waiting for a response or for
+        the disk.
+        """
         quorum = self._quorum
         is_waiting = self._pending_request is not None or self._is_installing_snapshot
         if is_waiting or quorum.flushed_offset < quorum.next_offset or not self._is_fetching():
@@ -112,7 +116,11 @@ class Follower:
         quorum.effects.request(destination, message)
 
     def _destination(self) -> int | None:
-        """Return the node to fetch from: the leader, else a random voter, or None if unknown."""
+        """Return the id of the node to fetch from.
+
+        That is normally the leader. While this node is looking for a leader, it is a random voter
+        or bootstrap server. Return None if no other node is known.
+        """
         quorum = self._quorum
         if isinstance(quorum.state, FollowerState) and not self._must_find_next_leader():
             return quorum.state.leader_id
@@ -194,7 +202,9 @@ class Follower:
         state.deadline_ms = quorum.now_ms + fetch_timeout_ms
 
     def _apply_fetched(self, data: PartitionData) -> bool:
-        """Apply the leader's response to the local log, and return whether it has caught up."""
+        """Apply the leader's Fetch response to the local log. Return whether this node has caught
+        up.
+        """
         quorum = self._quorum
         if data.snapshot_id is not None and data.snapshot_id.end_offset >= 0:
             self._fetching_snapshot = data.snapshot_id.end_offset, data.snapshot_id.epoch
@@ -230,9 +240,9 @@ class Follower:
             quorum.truncate(target)
 
     def _append(self, records: memoryview) -> None:
-        """Append the complete, valid batches that continue the log.
+        """Append the fetched batches that are complete and valid and that continue the local log.
 
-        The rest will be fetched again.
+        The remaining data will be fetched again.
         """
         quorum = self._quorum
         end = count = 0

@@ -127,7 +127,9 @@ class Leader:
         self._complete_delayed_fetches()
 
     def flushed(self, event: Flushed) -> None:
-        """Count the leader's own flushed offset toward the high watermark."""
+        """Record how far the leader has flushed its own log, which may advance the high
+        watermark.
+        """
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, LeaderState) and event.epoch == state.epoch and quorum.is_voter:
@@ -174,9 +176,10 @@ class Leader:
         self._respond_or_delay(token, request, requested)
 
     def handle_fetch_snapshot(self, token: object, request: FetchSnapshotRequest) -> None:
-        """Serve a chunk of a snapshot.
+        """Respond to a FetchSnapshot request with a chunk of the snapshot.
 
-        The request counts as a fetch for the check-quorum timeout.
+        Like a Fetch, the request shows that its sender is alive, so it helps to keep the leader
+        from resigning.
         """
         quorum = self._quorum
         requested = request.topics[0].partitions[0]
@@ -209,7 +212,11 @@ class Leader:
         return self._epoch_error(requested.current_leader_epoch)
 
     def _needs_snapshot(self, requested: FetchPartition, snapshot: tuple[int, int]) -> bool:
-        """Return whether the replica's log is empty or needs records that were deleted here."""
+        """Return whether a replica must fetch a snapshot instead of records.
+
+        That is the case if the replica's log is empty, or if the replica needs records that the
+        leader has deleted. The initial snapshot at offset 0 is never sent.
+        """
         if snapshot[0] == 0:
             return False
         if requested.fetch_offset == 0 and requested.last_fetched_epoch == 0:
@@ -274,7 +281,9 @@ class Leader:
             self._delayed_fetches.append(fetch)
 
     def _try_complete(self, fetch: _DelayedFetch) -> bool:
-        """Respond to a delayed fetch if it is ready or expired, and return True if so."""
+        """Respond to a delayed fetch if it is ready or has expired. Return whether a response was
+        sent.
+        """
         quorum = self._quorum
         state = quorum.state
         if not isinstance(state, LeaderState):
@@ -296,8 +305,9 @@ class Leader:
         self._delayed_fetches += [fetch for fetch in fetches if not self._try_complete(fetch)]
 
     def deposed(self) -> None:
-        """Fail the delayed fetches after losing leadership. The errors name the new leader if
-        known.
+        """Respond to the delayed fetches with an error, because this node is no longer the leader.
+
+        If the new leader is known, the responses name it.
         """
         self._complete_delayed_fetches()
 

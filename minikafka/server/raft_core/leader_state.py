@@ -38,8 +38,8 @@ def majority_offset(end_offsets: Mapping[int, int], voters: VoterSet) -> int:
 class ReplicaFetchState:
     """The leader's view of one replica's progress.
 
-    `end_offset` is the replica's flushed log end offset. `last_caught_up_ms` is the latest time for
-    which the replica is known to have all records that the leader had then.
+    `end_offset` is the replica's flushed log end offset. The replica is known to have all records
+    that the leader had at the time `last_caught_up_ms`.
     """
 
     def __init__(self) -> None:
@@ -101,7 +101,11 @@ class LeaderState:
         return self.replica_states.setdefault(key, ReplicaFetchState())
 
     def remove_inactive_observers(self, now_ms: int, voters: VoterSet) -> None:
-        """Forget idle observers, because any client can fetch with any replica id."""
+        """Forget the observers that have stopped fetching.
+
+        Any client can fetch with any replica id, so the list of observers could otherwise grow
+        without limit.
+        """
         oldest_ms = now_ms - OBSERVER_SESSION_TIMEOUT_MS
         for key, replica in list(self.replica_states.items()):
             if replica.last_fetch_ms < oldest_ms and not voters.is_voter(*key):
@@ -116,7 +120,9 @@ class LeaderState:
         }
 
     def update_high_watermark(self, voters: VoterSet) -> bool:
-        """Advance the high watermark to the majority's offset, and return whether it changed."""
+        """Advance the high watermark to the offset that a majority has reached. Return whether it
+        changed.
+        """
         committed = majority_offset(self.end_offsets(voters), voters)
         if committed <= self.epoch_start_offset or committed <= self.high_watermark:
             return False
@@ -126,7 +132,8 @@ class LeaderState:
     def resignation_ms(self, check_quorum_timeout_ms: int, voters: VoterSet) -> int:
         """Return the time at which the leader must resign unless more fetches arrive.
 
-        This is one check-quorum timeout after it last heard from a majority, counting itself.
+        That time is one check-quorum timeout after the leader last heard from a majority of the
+        voters. The leader counts as part of that majority.
         """
         last_fetch_ms = dict.fromkeys(voters.ids, self.start_ms)
         for (node_id, directory_id), replica in self.replica_states.items():

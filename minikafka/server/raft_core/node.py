@@ -152,12 +152,16 @@ class RaftNode:
 
     @property
     def initial_high_watermark(self) -> int:
-        """The first leader high watermark that this node saw since startup, or -1 if none yet."""
+        """The first high watermark of a leader that this node has seen since startup, or -1 if it
+        has seen none.
+        """
         return self._quorum.initial_high_watermark
 
     @property
     def high_watermark(self) -> int:
-        """The high watermark, or -1 if unknown, as on a new leader before its first commit."""
+        """The high watermark, or -1 if it is unknown. A new leader does not know it before its
+        first commit.
+        """
         state = self.leader_state
         return self._quorum.high_watermark if state is None else state.high_watermark
 

@@ -37,8 +37,10 @@ class OwnVoter:
         self._updated_epoch = -1
 
     def maybe_send_request(self) -> None:
-        """Send any request that is needed, repeating it once per fetch timeout until it takes
-        effect.
+        """Send a request to add, remove or update this node's entry in the voter set, if one is
+        needed.
+
+        The request is repeated once per fetch timeout until it takes effect.
         """
         quorum = self._quorum
         state = quorum.state

@@ -55,7 +55,10 @@ class ReplicatedLog(Protocol):
 
     @property
     def last_epoch(self) -> int:
-        """The epoch of the last batch, or of the latest snapshot if the log is empty, or else 0."""
+        """The epoch of the last batch in the log.
+
+        If the log is empty, this is the epoch of the latest snapshot, or 0 if there is no snapshot.
+        """
         ...
 
     @property
@@ -64,9 +67,11 @@ class ReplicatedLog(Protocol):
         ...
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """Return the largest epoch in the log that does not exceed `epoch`, and its end offset.
+        """Return the largest epoch in the log that does not exceed `epoch`, and that epoch's end
+        offset.
 
-        Return (-1, log start offset) if there is no such epoch.
+        The epoch of a snapshot that ends at the log start offset counts as part of the log. Return
+        (-1, log start offset) if there is no such epoch.
         """
         ...
 
@@ -133,9 +138,9 @@ class QuorumState:
         return self.node_id, self.directory_id
 
     def is_own_key(self, voter_id: int, directory_id: UUID) -> bool:
-        """Return whether a request is addressed to this replica.
+        """Return whether the node id and directory id in a request refer to this replica.
 
-        An unset id or directory matches.
+        A node id or directory id that the request leaves unset matches any value.
         """
         is_own_directory = directory_id in (NO_DIRECTORY, self.directory_id)
         return voter_id in (-1, self.node_id) and is_own_directory
@@ -159,7 +164,10 @@ class QuorumState:
 
     @property
     def committed_end_offset(self) -> int:
-        """The offset below which all records are known to be committed, including by a snapshot."""
+        """The offset below which all records are known to be committed.
+
+        Records that a snapshot covers count as committed.
+        """
         snapshot = self.log.latest_snapshot
         return max(self.high_watermark, UNKNOWN_OFFSET if snapshot is None else snapshot[0])
 
@@ -169,8 +177,9 @@ class QuorumState:
         return Voter(self.node_id, self.directory_id, self.own_endpoints, KRAFT_VERSIONS)
 
     def voters_with_own_update(self) -> VoterSet:
-        """Return the voter set with this node's entry, if it has one, updated to its current
-        details.
+        """Return the voter set, with this node's entry replaced by an up-to-date entry.
+
+        If this node is not in the voter set, return the set unchanged.
         """
         if not self.own_endpoints or not self.voters.has_replica_key(self.key):
             return self.voters
@@ -272,9 +281,9 @@ class QuorumState:
         self.voter_set_history.truncate(end_offset)
 
     def learn_leaders_high_watermark(self, high_watermark: int) -> None:
-        """Remember the first leader high watermark that this node sees.
+        """Remember the first high watermark that this node learns from a leader after startup.
 
-        It covers all records that were committed before this node started.
+        All records that were committed before this node started are below that offset.
         """
         if self.initial_high_watermark == UNKNOWN_OFFSET:
             self.initial_high_watermark = high_watermark

@@ -60,7 +60,11 @@ def parse_snapshot_name(name: str) -> tuple[int, int] | None:
 
 
 class Snapshot:
-    """A snapshot's content. `values` holds encoded records, and `voters` is None if static."""
+    """The content of a metadata snapshot.
+
+    `values` holds the encoded metadata records. `voters` is None if the quorum has static voters,
+    which come from the settings.
+    """
 
     __slots__ = ("kraft_version", "last_contained_ms", "values", "voters")
 

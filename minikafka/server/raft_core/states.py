@@ -52,8 +52,9 @@ class VotedKey:
         return self.node_id == NO_NODE
 
     def matches(self, node_id: int, directory_id: UUID) -> bool:
-        """Return whether the vote went to this replica. Directory ids are compared if both are
-        known.
+        """Return whether this vote was given to the specified replica.
+
+        The directory ids are compared only if both of them are known.
         """
         known = NO_DIRECTORY not in (self.directory_id, directory_id)
         return self.node_id == node_id and (not known or self.directory_id == directory_id)
@@ -121,7 +122,7 @@ class _EpochElection:
         return sum(node_id in self.granting_voters for node_id in voters.ids) >= voters.majority
 
     def is_vote_rejected(self, voters: VoterSet) -> bool:
-        """Return whether so many voters have rejected the node that it cannot win."""
+        """Return whether so many voters have rejected this node that it cannot win the election."""
         rejecting = sum(node_id in self.rejecting_voters for node_id in voters.ids)
         return len(voters) - rejecting < voters.majority
 

@@ -69,9 +69,10 @@ class Timeouts(NamedTuple):
         return self.fetch_timeout_ms + int(random() * self.fetch_timeout_ms / 20)
 
     def random_election_backoff_ms(self, lost_elections: int, random: Random) -> int:
-        """Return a backoff that doubles with each consecutive lost election.
+        """Return how long to wait after a lost election.
 
-        Half of it is random.
+        The wait doubles with each consecutive lost election, up to a limit. Half of the wait is
+        fixed, and the other half is random.
         """
         limit_ms = min(_FIRST_BACKOFF_MS << min(lost_elections, 10), self.election_backoff_max_ms)
         return max(1, int(limit_ms * (0.5 + random() / 2)))

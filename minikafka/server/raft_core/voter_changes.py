@@ -101,7 +101,11 @@ class VoterChanges:
         quorum.effects.send(SendApiVersions(request.voter_id, endpoint.host, endpoint.port))
 
     def handle_api_versions(self, event: ApiVersionsReceived) -> None:
-        """Append the new voter set if the voter supports the kraft.version and has caught up."""
+        """Continue adding a voter after it has responded to the leader's ApiVersions request.
+
+        The new voter set is appended if the voter supports the cluster's kraft.version and has
+        caught up with the log.
+        """
         quorum, pending = self._quorum, self._pending
         if pending is None or pending.offset >= 0 or not isinstance(quorum.state, LeaderState):
             return
@@ -258,7 +262,10 @@ class VoterChanges:
     # --- tracking the pending change
 
     def _refusal(self, state: LeaderState, what: str) -> tuple[ErrorCode, str]:
-        """Return the error that prevents a voter change now, or (NONE, "") if allowed."""
+        """Return the error code and message if the voters cannot be changed now.
+
+        Return (NONE, "") if a change is allowed.
+        """
         history, high_watermark = self._quorum.voter_set_history, state.high_watermark
         if self._pending is not None:
             return ErrorCode.REQUEST_TIMED_OUT, _PREVIOUS

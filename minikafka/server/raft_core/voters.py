@@ -104,7 +104,9 @@ class VoterSet:
         return voter is not None and voter.directory_id == key[1]
 
     def with_voter(self, voter: Voter) -> VoterSet:
-        """Return a copy of the set in which `voter` replaces the voter with the same node id."""
+        """Return a copy of the set that contains `voter`, replacing any voter with the same node
+        id.
+        """
         return VoterSet((self._by_id | {voter.node_id: voter}).values())
 
     def directory_of(self, node_id: int) -> UUID:
@@ -145,7 +147,10 @@ class VoterSetHistory:
 
     @property
     def offset(self) -> int:
-        """The offset of the last change, or -1 if the voters come from settings or a snapshot."""
+        """The offset of the record that last changed the voter set.
+
+        It is -1 if the voters come from the settings or from a snapshot.
+        """
         return self._entries[-1][0]
 
     def voters_before(self, end_offset: int) -> tuple[int, VoterSet]:
@@ -169,7 +174,10 @@ class VoterSetHistory:
         return False
 
     def add(self, offset: int, voters: VoterSet | None, kraft_version: int | None) -> None:
-        """Record a change to the voters or kraft.version at `offset`. None keeps the old value."""
+        """Record that the voter set or kraft.version changes at `offset`.
+
+        An argument that is None leaves the corresponding value unchanged.
+        """
         self._entries.append(
             (
                 offset,

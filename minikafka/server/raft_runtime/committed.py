@@ -84,7 +84,9 @@ class CommittedOffset:
         self._write(COMMITTED_FILE, f"{position.end_offset} {position.epoch}")
 
     def note_conflict(self, text: str) -> None:
-        """Write the reason for the node's exit to `metadata-conflict`, where tools can find it."""
+        """Write the reason why this node is exiting to the file `metadata-conflict`, where tools
+        can find it.
+        """
         self._write(CONFLICT_FILE, text)
 
     def forget_conflict(self) -> None:

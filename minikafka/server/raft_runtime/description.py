@@ -81,9 +81,10 @@ class _Replicas:
         self._known = [] if state is None else list(state.replica_states.items())
 
     def voter(self, voter: Voter, *, with_directory: bool) -> ReplicaState:
-        """Describe a voter.
+        """Return the replication progress of a voter, for a DescribeQuorum response.
 
-        If it has no directory id, use the replica that fetched most recently.
+        If the voter has no directory id, several replicas with its node id may match. The replica
+        that fetched most recently is then used.
         """
         if voter.node_id == self._node.node_id:
             state = ReplicaState(

@@ -147,7 +147,10 @@ class RaftDriver:
 
     @contextmanager
     def failing_on_storage_error(self) -> Iterator[None]:
-        """Stop the node on an `OSError`, because the log then lacks records that Raft expects."""
+        """Stop the node if the `with` block raises `OSError`.
+
+        After a failed write, the metadata log lacks records that the Raft state machine expects.
+        """
         try:
             yield
         except OSError as error:
@@ -157,7 +160,9 @@ class RaftDriver:
 
     @contextmanager
     def _failing_on_conflict(self) -> Iterator[None]:
-        """Turn a history conflict into a fatal `StorageError` with recovery instructions."""
+        """Convert a `HistoryConflictError` into a fatal `StorageError` that has recovery
+        instructions.
+        """
         try:
             yield
         except HistoryConflictError as conflict:
@@ -252,7 +257,9 @@ class RaftDriver:
 
     @property
     def _peers(self) -> QuorumPeers:
-        """The connections to other nodes, created on first use because a sole voter needs none."""
+        """The connections to the other nodes. They are created on first use, because a sole voter
+        needs none.
+        """
         if self._connected_peers is None:
             self._connected_peers = QuorumPeers(
                 node_id=self._node.node_id,
@@ -309,8 +316,9 @@ class RaftDriver:
                 self._spawn(self._install(persist.snapshot), "install")
 
     def _schedule_timer(self, at_ms: int | None) -> None:
-        """Make sure that the state machine is stepped again by `at_ms`. An earlier step is
-        harmless.
+        """Make sure that the next step of the state machine runs no later than `at_ms`.
+
+        Running a step earlier is harmless.
         """
         if self._timer is not None and at_ms is not None and self._timer_at_ms <= at_ms:
             return

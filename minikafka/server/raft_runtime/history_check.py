@@ -38,7 +38,9 @@ if TYPE_CHECKING:
     from minikafka.server.raft_runtime.log import RaftLog
 
 _NO_REPLICA = (-1, NO_DIRECTORY)
-"""The replica key for fetches that must not count as an acknowledgement."""
+"""The replica identity for fetches that the leader must not count as an acknowledgement of
+records.
+"""
 
 
 class HistoryConflictError(Exception):
@@ -86,8 +88,10 @@ class HistoryCheck:
         return LogPosition(end_offset, log.log.leader_epochs.at(end_offset - 1))
 
     def send(self, node_id: int, request: Message) -> None:
-        """Send a request. The first fetch from a new leader waits until the logs have been
-        compared.
+        """Send a request to another node.
+
+        The first fetch from a new leader is delayed until this node has compared its log with the
+        leader's log.
         """
         if not isinstance(request, FetchRequest):
             self._send(node_id, request)
@@ -176,7 +180,9 @@ class HistoryCheck:
                 )
 
     def _compare(self, node_id: int, data: PartitionData, fetch: _Fetch) -> _Fetch:
-        """Compare the leader's batch with `fetch.compared`, and return the fetch to send next."""
+        """Compare the leader's batch with this node's batch in `fetch.compared`. Return the next
+        fetch to send.
+        """
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
         assert isinstance(records, (bytes, bytearray, memoryview)), (
@@ -241,9 +247,11 @@ class HistoryCheck:
 
 
 def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id: int) -> bool:
-    """Return whether both images have the same incarnation of this controller.
+    """Return whether both metadata images contain a registration of the same process of this
+    controller.
 
-    A controller process registers only once, so a match proves a common history.
+    A controller process registers only once, so a match proves that the images have a common
+    history.
     """
     ours, theirs = own.controllers.get(node_id), snapshot.controllers.get(node_id)
     return ours is not None and theirs is not None and ours.incarnation_id == theirs.incarnation_id
@@ -252,10 +260,12 @@ def _has_same_registration(own: MetadataImage, snapshot: MetadataImage, node_id:
 def _have_common_history(
     own: MetadataImage, snapshot: MetadataImage, directories: set[UUID]
 ) -> bool:
-    """Return whether the snapshot contains one of this node's topics or known `directories`.
+    """Return whether the snapshot contains one of this node's topics or one of the given
+    `directories`.
 
-    A broker process that has registered again is ignored, because it would register with any
-    controller that does not know it.
+    The directories of a broker process that has registered a second time are ignored. A running
+    broker registers with any controller that does not know it, so that registration does not prove
+    a common history.
     """
     epochs = {broker.incarnation_id: broker.epoch for broker in own.brokers.values()}
     return not own.topics_by_id.keys().isdisjoint(snapshot.topics_by_id) or any(

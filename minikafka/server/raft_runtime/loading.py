@@ -83,7 +83,7 @@ def configured_voters(settings: BrokerSettings) -> VoterSet:
 
 
 def bootstrap_ids(settings: BrokerSettings) -> list[int]:
-    """Return a placeholder node id (-2, -3, …) for each of the `bootstrap_addresses`."""
+    """Return a placeholder node id (-2, -3 and so on) for each bootstrap address of the quorum."""
     return [-2 - index for index in range(len(settings.controller_quorum_bootstrap_servers))]
 
 

@@ -49,7 +49,11 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 PART_SUFFIX = ".part"
 MIN_FREE_BYTES = 64 << 10
-"""The space that must remain free after an append. A batch that Raft accepts must be written."""
+"""The disk space that must remain free after an append to the metadata log.
+
+The space is checked in advance, because a batch that the Raft state machine has accepted must be
+written.
+"""
 
 
 class RaftLog:
@@ -125,7 +129,10 @@ class RaftLog:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
 
     def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:
-        """Restart the log at the end of a snapshot if the log is shorter or has only older epochs.
+        """Restart the log at the end offset of a snapshot if the log is behind that snapshot.
+
+        The log is behind if it ends before the snapshot does, or if all of its epochs are older
+        than the snapshot's epoch.
 
         A snapshot contains only committed records, so such a log is either incomplete or holds
         records that were never committed.
@@ -250,7 +257,10 @@ class RaftLog:
         assert self.log_end_offset == end_offset, "the log must be truncated at a batch boundary"
 
     async def flush(self) -> int:
-        """Flush the log and return the flushed end offset. A concurrent truncation restarts it."""
+        """Flush the log, and return the offset up to which it is on disk.
+
+        If the log is truncated during the flush, the flush is repeated.
+        """
         return await self.log.flush()
 
     def close(self, *, clean: bool = True) -> list[str]:
@@ -313,7 +323,10 @@ class RaftLog:
     def read_snapshot(
         self, end_offset: int, epoch: int, position: int, max_bytes: int
     ) -> tuple[int, bytes] | None:
-        """Return a snapshot's total size and its bytes from `position`, or None if missing."""
+        """Return the total size of a snapshot and its bytes from `position` on.
+
+        Return None if the snapshot does not exist.
+        """
         try:
             file = self._disk.open(self.snapshot_path(end_offset, epoch), create=False)
             try:

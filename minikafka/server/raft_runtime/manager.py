@@ -66,7 +66,10 @@ _LOG = logging.getLogger("minikafka.quorum")
 _MAJORITY_CHECK_S = 0.1
 """The interval at which a resigned leader checks whether a successor can still be elected."""
 _CONNECT_TIMEOUT_S = 0.2
-"""The timeout for probing a voter. It can be short because a refusal arrives immediately."""
+"""The timeout for connecting to a voter to check whether it is running.
+
+The timeout can be short, because a stopped voter refuses the connection immediately.
+"""
 
 
 class RaftManager:
@@ -284,8 +287,9 @@ class RaftManager:
     # -- appending --------------------------------------------------------------------------------
 
     def append(self, records: Sequence[MetadataRecord]) -> int:
-        """Append `records` as one batch, replay them into the controller, and return the last
-        offset.
+        """Append `records` to the metadata log as one batch, and replay them into the controller.
+
+        Return the offset of the last record.
 
         Raises `NOT_CONTROLLER` if this node is not the leader, `KAFKA_STORAGE_ERROR` if the disk is
         full, and `OSError` if the write fails.
@@ -362,7 +366,9 @@ class RaftManager:
                 deposed(item.epoch)
 
     def _publish(self, delta: MetadataDelta) -> None:
-        """Pass a metadata delta to the callbacks, and wake the callers waiting for its records."""
+        """Pass a metadata change to the callbacks, and wake the callers that wait for its records
+        to be committed.
+        """
         if delta.features_changed and not self.is_leader:
             self._require_supported(self.image)
         for callback in self._published:

@@ -32,9 +32,10 @@ if TYPE_CHECKING:
 
 
 class MetadataReplay:
-    """Applies batches to this node's image and, unless it is None, to the controller.
+    """Applies metadata batches to this node's metadata image, and to its controller if it has one.
 
-    `last_change` is the end of the last committed batch that contained more than no-op records.
+    `last_change` is the end of the last committed batch that contained a record other than a no-op
+    record.
     """
 
     def __init__(self, controller: ClusterController | None) -> None:
@@ -47,7 +48,9 @@ class MetadataReplay:
 
     @property
     def in_transaction(self) -> bool:
-        """Whether an open metadata transaction is keeping committed records out of the image."""
+        """Whether committed records are missing from the image because their metadata transaction
+        is still open.
+        """
         return self._loader.transaction_offset >= 0
 
     def append(self, batch: MetadataBatch) -> None:

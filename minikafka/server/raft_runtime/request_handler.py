@@ -40,7 +40,10 @@ _VOTER_CHANGES = (ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER, ApiKey.UPDATE
 
 
 class RaftRequestHandler:
-    """Submits requests to the state machine with `enqueue`, and responds in `complete`."""
+    """Passes incoming Raft requests to the state machine and sends its responses.
+
+    Each request is submitted with `enqueue`, and `complete` sends the response.
+    """
 
     def __init__(
         self, cluster_id: str, log: RaftLog, enqueue: Callable[[RequestReceived], None]

@@ -55,7 +55,9 @@ class StorageError(Exception):
 
 
 class FirstMetadata:
-    """The bootstrap records of a new metadata log, and its voters if they are dynamic."""
+    """The first records of a new metadata log, and the initial voter set if the quorum has dynamic
+    voters.
+    """
 
     __slots__ = ("records", "voters", "wall_ms")
 
@@ -179,7 +181,9 @@ def _read_meta(disk: Disk, path: str) -> MetaProperties | None:
 def _agreed_cluster_id(
     node_id: int, found: dict[str, MetaProperties | None], given: str | None
 ) -> str | None:
-    """Return the cluster id that all formatted directories share, or `given` if all are empty."""
+    """Return the cluster id that all formatted directories share. If none is formatted, return
+    `given`.
+    """
     agreed, source = given, "--cluster-id"
     for path, meta in found.items():
         if meta is None:
@@ -258,7 +262,9 @@ def _first_metadata(
 def format_directory(
     disk: Disk, path: str, meta: MetaProperties, first: FirstMetadata | None = None
 ) -> None:
-    """Format an empty directory. Pass `first` for a controller's metadata directory.
+    """Format an empty directory.
+
+    For a controller's metadata directory, `first` must hold the initial metadata of the cluster.
 
     Raises `StorageError` if another process has locked the directory, and `OSError` on I/O errors.
     """

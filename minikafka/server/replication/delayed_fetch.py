@@ -175,7 +175,7 @@ class DelayedFetch:
 
 
 def _release(reads: _Reads) -> None:
-    """Release the file regions of reads that will not be sent."""
+    """Release the file regions of read results that will not be sent to the client."""
     for _, read in reads:
         if isinstance(read, PartitionRead):
             read.release()

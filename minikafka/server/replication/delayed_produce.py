@@ -61,7 +61,10 @@ class DelayedProduce:
             self._complete(self._errors)
 
     def expire(self) -> None:
-        """Fail with `REQUEST_TIMED_OUT`. The records are in the log and may still be committed."""
+        """Fail the partitions that are still waiting with `REQUEST_TIMED_OUT`.
+
+        Their records are already in the log and may still be committed.
+        """
         self.fail(KafkaError(ErrorCode.REQUEST_TIMED_OUT))
 
     def fail(self, error: KafkaError) -> None:

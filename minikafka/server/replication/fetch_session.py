@@ -65,11 +65,17 @@ class FetchSession(FetchedPartitions):
 
     @property
     def privileged(self) -> bool:
-        """Whether the session belongs to a follower, which may evict a consumer's session."""
+        """Whether the session belongs to a follower. A follower's new session may evict a
+        consumer's session.
+        """
         return self.replica_id != CONSUMER
 
     def changed(self, fetch: PartitionFetch) -> None:
-        """Mark a partition as dirty. A follower counts as caught up until this change happened."""
+        """Mark a partition as changed, so that the session's next fetch reads it.
+
+        If the session belongs to a follower that had all of the partition's records, also record
+        that the follower was caught up at the time of its last fetch.
+        """
         if self.replica_id != CONSUMER and fetch.key not in self.dirty:
             partition = fetch.partition
             follower = None if partition is None else partition.followers.get(self.replica_id)
@@ -78,7 +84,9 @@ class FetchSession(FetchedPartitions):
         self.dirty[fetch.key] = fetch
 
     def update_broker_epoch(self, broker_epoch: int) -> None:
-        """Record the follower's broker epoch. If it has changed, mark all partitions as dirty."""
+        """Record the follower's broker epoch. If the epoch has changed, the next fetch reads all
+        partitions.
+        """
         if broker_epoch != self.broker_epoch:
             self.broker_epoch = broker_epoch
             self.dirty.update(self.entries)
@@ -151,7 +159,11 @@ class FetchSessionCache:
     def create(
         self, *, replica_id: int = CONSUMER, uses_topic_ids: bool, now_ms: int
     ) -> FetchSession | None:
-        """Create a session. Return None if the cache is full, so the client fetches without one."""
+        """Create a fetch session.
+
+        Return None if the cache is full and no session can be evicted. The client then fetches
+        without a session.
+        """
         privileged = replica_id != CONSUMER
         if len(self._by_id) >= self._slots and not self._evict_session(privileged, now_ms):
             return None

@@ -60,7 +60,8 @@ class PartitionFetch(RequestedPartition):
 
 
 def key_of(topic: str, topic_id: UUID, index: int) -> Hashable:
-    """Return a dict key for a partition, based on the topic id if present and otherwise the name.
+    """Return a dict key for a partition. The key contains the topic id if there is one, or else the
+    topic name.
 
     The id is converted to an int, which hashes faster than a UUID.
     """
@@ -137,15 +138,15 @@ class FetchedPartitions:
             self.watch(fetch)
 
     def changed(self, fetch: PartitionFetch) -> None:
-        """Mark a partition as dirty because its state has changed."""
+        """Mark a partition as needing to be read, because its state has changed."""
         self.dirty[fetch.key] = fetch
 
     def has_news(self, fetch: PartitionFetch) -> bool:
-        """Return whether the high watermark or log start offset has changed since the last
+        """Return whether a partition's high watermark or log start offset differs from the last
         response.
 
-        If neither has changed and the client has read all records, the partition is no longer
-        dirty.
+        If neither has changed and the client has read all records, later fetches skip the partition
+        until it changes again.
         """
         partition = fetch.partition
         if (
@@ -159,13 +160,17 @@ class FetchedPartitions:
         return False
 
     def take_back(self, fetch: PartitionFetch) -> None:
-        """Mark a partition as dirty again, because the data read from it was not sent."""
+        """Mark a partition as needing to be read again, because the data that was read from it was
+        not sent.
+        """
         fetch.sent_high_watermark = fetch.sent_log_start_offset = -1
         if fetch.key in self.entries:
             self.dirty[fetch.key] = fetch
 
     def move_to_end(self, fetch: PartitionFetch) -> None:
-        """Move a partition that returned records to the end, so that the others are read first."""
+        """Move a partition that returned records to the end of the read order, so that other
+        partitions go first.
+        """
         key = fetch.key
         if len(self.entries) > 1 and key in self.entries:
             self.entries[key] = self.entries.pop(key)

@@ -180,7 +180,11 @@ class Partition:
         self.flush_if_due()
 
     def _update_followers(self, now_ms: int) -> None:
-        """Create state for new followers and drop removed ones. ISR members start as caught up."""
+        """Start tracking the partition's new followers, and stop tracking followers that were
+        removed.
+
+        A new follower that is in the ISR initially counts as caught up.
+        """
         known = self.followers
         self.followers = {
             replica_id: known.get(replica_id)
@@ -192,7 +196,10 @@ class Partition:
         self.count_followers()
 
     def retire(self) -> None:
-        """Mark the replica as removed from this broker. Cached references become invalid."""
+        """Mark the replica as removed from this broker.
+
+        Code that has cached this object must look up the partition again.
+        """
         self.retired = True
         self.is_leader = False
 
@@ -230,9 +237,9 @@ class Partition:
     def count_followers(self) -> None:
         """Recompute the followers that the high watermark waits for.
 
-        These are the members of the maximal ISR and the followers that are about to join it.
-        Without the latter, a follower might never reach a high watermark that keeps moving ahead of
-        it.
+        These are the members of the maximal ISR and the followers that are about to join it. If the
+        high watermark did not wait for a joining follower, it could keep moving ahead, and the
+        follower might never reach it.
         """
         counted = self.maximal_isr | self.joining
         self._counted = tuple(f for f in self.followers.values() if f.replica_id in counted)
@@ -266,7 +273,9 @@ class Partition:
             raise KafkaError(ErrorCode.UNKNOWN_LEADER_EPOCH)
 
     def check_leader(self, current_leader_epoch: int = NO_EPOCH) -> None:
-        """Check that this replica is the leader in the client's epoch. -1 matches any epoch.
+        """Check that this replica is the leader, and that the client's leader epoch is current.
+
+        An epoch of -1 matches any leader epoch.
 
         Raises `NOT_LEADER_OR_FOLLOWER`, `FENCED_LEADER_EPOCH` or `UNKNOWN_LEADER_EPOCH`.
         """
@@ -321,7 +330,10 @@ class Partition:
         return end_offset > self.flush_to or end_offset <= self.log.recovery_point
 
     def advance_high_watermark(self) -> bool:
-        """Raise the leader's high watermark to the lowest log end offset of the counted replicas.
+        """Raise the leader's high watermark to the lowest log end offset of the replicas that it
+        waits for.
+
+        `count_followers` determines those replicas.
 
         Return whether the high watermark advanced. With `flush.messages=1`, only the leader's
         flushed records count. Nothing is committed while the ISR is below its minimum size, because
@@ -340,7 +352,11 @@ class Partition:
         return True
 
     def follow_high_watermark(self, leader_high_watermark: int) -> bool:
-        """Adopt the leader's high watermark, up to this log's end. Return whether it advanced."""
+        """Set this follower's high watermark to the leader's, but not beyond the follower's log end
+        offset.
+
+        Return whether the high watermark advanced.
+        """
         reached = min(leader_high_watermark, self.log.log_end_offset)
         if reached <= self.high_watermark:
             return False

@@ -37,7 +37,9 @@ class Purgatory:
         return len(self._timers)
 
     def park(self, operation: DelayedOperation, wait_ms: int) -> None:
-        """Hold `operation` until it is released, and call its `expire` method after `wait_ms`."""
+        """Hold `operation` until `release` is called for it. If it still waits after `wait_ms`,
+        call its `expire`.
+        """
         # uvloop has millisecond resolution and runs a shorter timer immediately.
         seconds = max(wait_ms, 1) / 1000
         self._timers[operation] = self._loop.call_later(seconds, self._expire, operation)
@@ -56,14 +58,18 @@ class Purgatory:
             self.park(operation, 0)
 
     def changed(self, partition: Partition) -> None:
-        """Wake all requests that wait on a partition, after a leadership or log start change."""
+        """Wake all requests that wait on a partition, after its leader or its log start offset has
+        changed.
+        """
         self.wake(partition.replica_watchers)
         self.deleted(partition)
         self.committed(partition)
 
     def appended(self, partition: Partition) -> None:
-        """Wake the followers after an append, and other requests if the records are already
-        committed.
+        """Wake the waiting fetches of followers after records were appended to a partition.
+
+        If the records are already committed, also wake the waiting requests of consumers and
+        producers.
         """
         if partition.replica_watchers:
             self.wake(partition.replica_watchers)

@@ -250,10 +250,14 @@ class PartitionReader:
 
 
 def diverging_epoch(partition: Partition, offset: int, last_epoch: int) -> tuple[int, int] | None:
-    """Return the (epoch, end offset) at which a client's log diverges, or None (KIP-595).
+    """Return the (epoch, end offset) at which a client's log diverges from this log (KIP-595).
 
-    Raises `OFFSET_OUT_OF_RANGE` if the epoch is newer than any in this log, or the offset is before
-    the log start.
+    `offset` is the client's fetch offset, and `last_epoch` is the leader epoch of its last record.
+    Return None if the logs do not diverge, or if `last_epoch` is negative. Otherwise, the result is
+    that of `PartitionLog.end_offset_for_epoch`.
+
+    Raises `OFFSET_OUT_OF_RANGE` if `last_epoch` is newer than all epochs in this log, or if
+    `offset` is before the log start offset.
     """
     if last_epoch < 0:
         return None

@@ -61,7 +61,9 @@ class ReplicaManager:
         random: Random,
         on_offline: OfflineReport,
     ) -> None:
-        """Create the manager. Entries of `log.dirs` missing from `directories` count as offline."""
+        """Create the manager. A directory in `log.dirs` that is not in `directories` counts as
+        offline.
+        """
         self._node_id = settings.node_id
         self._image = image
         self._configs = TopicConfigs(settings, image)
@@ -104,13 +106,17 @@ class ReplicaManager:
         return len(self._by_name)
 
     def find(self, topic: str, topic_id: UUID, index: int) -> Partition | None:
-        """Return a local replica by topic id if given (KIP-516), otherwise by name, or None."""
+        """Return this broker's replica of a partition, or None if it has no such replica.
+
+        The topic is identified by its id if one is given (KIP-516), and by its name otherwise.
+        """
         number = topic_id.int
         return self._by_id.get((number, index)) if number else self._by_name.get((topic, index))
 
     def partition(self, topic: str, index: int) -> Partition:
-        """Return the local replica of a partition. If there is none, raise the error from
-        `absence`.
+        """Return this broker's replica of a partition.
+
+        If there is no such replica, raise the error that the method `absence` returns.
         """
         found = self._by_name.get((topic, index))
         if found is None:
@@ -308,7 +314,10 @@ class ReplicaManager:
             self.directory_failed(directory, error)
 
     def directory_failed(self, directory: LogDirectory, error: OSError) -> None:
-        """Take a log directory and its partitions offline, unless `error` is temporary."""
+        """Take a log directory and its partitions offline after an I/O error.
+
+        The directory stays online if `error` is only a lack of disk space or file descriptors.
+        """
         if directory not in self.log_manager.online_directories:
             return
         if is_shortage(error):

@@ -58,7 +58,11 @@ class ReplicationQuota:
         return self._total * 1000 > self.limit * self._elapsed_ms(now_ms)
 
     def throttle_time_ms(self, now_ms: int) -> int:
-        """Return the time until the rate falls to the limit without new traffic, or 0 if it has."""
+        """Return how many milliseconds throttled replication must pause to bring its rate down to
+        the limit.
+
+        Return 0 if the rate does not exceed the limit.
+        """
         if not self.is_exceeded(now_ms):
             return 0
         begin_ms = self._samples[0][0]

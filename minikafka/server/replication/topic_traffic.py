@@ -38,7 +38,7 @@ class TopicTraffic:
     failed_fetch_requests: int = 0
 
     def fetched(self, size_bytes: int, by_consumer: bool) -> None:
-        """Count a partition in a fetch response that carries `size_bytes` of records."""
+        """Count one fetch of a partition of this topic, which returned `size_bytes` of records."""
         self.fetch_requests += 1
         if by_consumer:
             self.bytes_out += size_bytes

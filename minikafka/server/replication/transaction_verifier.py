@@ -22,12 +22,15 @@ OnVerified = Callable[[dict[TopicPartition, "KafkaError"]], None]
 
 
 class TransactionSupportedOperation(IntEnum):
-    """The transaction features that a client supports, based on its Produce or TxnOffsetCommit
-    version.
+    """The transaction features that a client supports.
+
+    They depend on the version of the client's Produce or TxnOffsetCommit request.
     """
 
     DEFAULT_ERROR = 0
-    """Up to Produce v10 and TxnOffsetCommit v3, the client must add partitions explicitly."""
+    """Up to Produce v10 and TxnOffsetCommit v3, a client must add partitions to its transaction
+    explicitly.
+    """
     GENERIC_ERROR_SUPPORTED = 1
     """With Produce v11 and TxnOffsetCommit v4, the client also understands `TRANSACTION_ABORTABLE`.
     """

@@ -12,7 +12,8 @@ T = TypeVar("T")
 class CommitQueue(Generic[T]):
     """A FIFO queue in which each entry waits for the high watermark to reach its end offset.
 
-    Offsets never decrease, so a response never overtakes a response that was decided earlier.
+    The end offsets of the entries never decrease, so entries leave the queue in the order in which
+    they were added.
     """
 
     __slots__ = ("_waiting",)

@@ -36,14 +36,14 @@ _INDEXES = tuple(range(RECORDS_PER_STEP))  # A range would allocate each integer
 Run = tuple[int, int]
 """The (start, stop) byte positions of consecutive records in a decompressed body."""
 Candidates = tuple[int, Sequence[int], list[int], bool]
-"""The records that one compaction step examines.
+"""The records of a batch that one compaction step examines.
 
-The fields are the first offset of a run of records, the `record_bounds` of the run, the indexes of
-the candidates within the run, and whether each candidate is known to be the newest record for its
-key.
+The tuple describes a run of consecutive records. It holds the first offset of the run, the byte
+positions of its records (see `record_bounds`), the indexes of the records that may be the newest
+for their keys, and whether those records are known to be the newest.
 """
 Retained = tuple[int, bytes]
-"""The retained part of a batch, as (largest timestamp, encoded batch)."""
+"""The part of a batch that compaction keeps, as (largest timestamp, encoded batch)."""
 
 
 def filter_batch(
@@ -55,10 +55,12 @@ def filter_batch(
     wall_ms: int,
     horizon_ms: int,
 ) -> Generator[int, None, Retained | None]:
-    """Filter a data batch. Return the retained part, or None if no record is retained.
+    """Remove the superseded records from a data batch.
 
-    The generator yields 0 after each step. `horizon_ms` is the delete horizon to set if the batch
-    has tombstones but no horizon yet.
+    Return the part of the batch that remains, or None if no record remains. This function is a
+    generator that yields 0 after each step of its work. If the batch has tombstones but no delete
+    horizon yet, it gets the horizon `horizon_ms`, which is the time after which the tombstones may
+    be removed.
     """
     keep_tombstones = not header.has_delete_horizon or wall_ms < header.base_timestamp
     data, start = records_of(header, batch)
@@ -99,7 +101,9 @@ def _candidates(data: bytes, at: int, left: range, live: LiveOffsets) -> Iterato
 
 
 def expiring_marker(header: BatchHeader, batch: bytes, horizon_ms: int) -> Retained:
-    """Return a copy of an obsolete transaction marker with the delete horizon `horizon_ms`."""
+    """Return a copy of an obsolete transaction marker that compaction may remove after
+    `horizon_ms`.
+    """
     data, start = records_of(header, batch)
     body = restamp(data, (start, len(data)), header.base_timestamp, horizon_ms)
     timestamp = header.max_timestamp
@@ -196,7 +200,9 @@ def replace_records(
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """Build an empty batch, which preserves the last offset and the producer's sequence."""
+    """Build a batch without records that keeps the last offset and producer sequence number of the
+    original.
+    """
     attributes = header.attributes & (TIMESTAMP_TYPE_BIT | TRANSACTIONAL_BIT | CONTROL_BIT)
     return encode_batch(
         header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0), b""

@@ -10,7 +10,10 @@ from minikafka.server.log.segment import Segment
 
 
 def read_batch(segment: Segment, position: int, header: BatchHeader) -> Generator[int, None, bytes]:
-    """Read the batch at `position`, yield its size as one step of work, and return the batch.
+    """Read and return the batch at `position`.
+
+    This function is a generator. It yields the size of the batch once, so that the caller can limit
+    the speed of compaction.
 
     Raises `CorruptLogError` if the CRC does not match, and `OSError` if the read fails.
     """

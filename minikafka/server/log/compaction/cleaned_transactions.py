@@ -34,7 +34,11 @@ class CleanedTransactionMetadata:
         self.transaction_index: list[AbortedTransaction] = []
 
     def add_aborted(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """Add transaction index entries that overlap the upcoming offsets. Duplicates are fine."""
+        """Register the aborted transactions that overlap the offsets that compaction will read
+        next.
+
+        A transaction may be registered more than once.
+        """
         for entry in aborted:
             heappush(self._ahead, (entry.first_offset, entry))
 

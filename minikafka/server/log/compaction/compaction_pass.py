@@ -50,7 +50,10 @@ from minikafka.server.log.segment_files import CLEANED_SUFFIX
 from minikafka.server.settings.topic import TopicSettings
 
 GROUP_SEGMENTS_MAX = 16
-"""The maximum group size. Renaming more segments would block the event loop for over 1 ms."""
+"""The maximum number of segments that compaction merges into one segment.
+
+Renaming the files of more segments would block the event loop for over 1 ms.
+"""
 
 Group = list[tuple[Segment, int]]
 """The segments to merge into one, each paired with the base offset of the following segment."""
@@ -65,7 +68,9 @@ class Pace(Protocol):
     """Limits the speed of a compaction pass."""
 
     def is_over(self, moved_bytes: int) -> bool:
-        """Account for a step that read or wrote `moved_bytes`. Return whether to pause now."""
+        """Record that a compaction step read or wrote `moved_bytes`. Return whether compaction
+        should pause.
+        """
         ...
 
     async def rest(self) -> None:
@@ -142,8 +147,10 @@ class Compaction:
         self.cleaned: Segment | None = None
 
     def require_unchanged(self, is_open: bool) -> None:
-        """Raise `LogChangedError` if the log was closed or truncated, or has lost its first
-        segment.
+        """Raise `LogChangedError` if the log has changed in a way that invalidates this compaction
+        pass.
+
+        That is the case if the log was closed or truncated, or if its first segment was deleted.
         """
         segments = self._log.segments
         is_truncated = segments.truncation_count != self._truncation_count
@@ -189,7 +196,9 @@ class Compaction:
             yield 0
 
     def find_live_offsets(self) -> Iterator[int]:
-        """Mark the offsets that appear in the offset map, so that other batches can be skipped."""
+        """Mark the offset of the newest record for each key, so that batches without such a record
+        can be skipped.
+        """
         first, last = self._span.first_dirty, self._offsets.latest_offset
         self._live = LiveOffsets(first, last, only_newest=not self._offsets.has_older_offsets)
         for offsets in self._offsets.newest_offsets():
@@ -299,8 +308,9 @@ class Compaction:
     # -- the segments of a pass -------------------------------------------------------------------
 
     def _between(self, start: int, end: int) -> list[tuple[Segment, int]]:
-        """Return (segment, next base offset) for each sealed segment that overlaps `start` to
-        `end`.
+        """Return the sealed segments that overlap the offsets from `start` to `end`.
+
+        Each segment is paired with the base offset of the following segment.
         """
         return [
             (segment, following.base_offset)
@@ -348,8 +358,8 @@ class CleanedSegmentWriter:
     def __init__(
         self, disk: Disk, directory: str, first: Segment, index_interval_bytes: int
     ) -> None:
-        """Create the new segment with the base offset of `first`, the first segment that it
-        replaces.
+        """Create the new segment. It gets the base offset of `first`, the first of the segments
+        that it replaces.
         """
         self.segment = Segment.create(
             disk, directory, first.base_offset, first.created_ms, file_suffix=CLEANED_SUFFIX
@@ -358,8 +368,9 @@ class CleanedSegmentWriter:
         self._pending = bytearray()
 
     def add(self, last_offset: int, timestamp: int, batch: bytes) -> Iterator[int]:
-        """Add a batch whose largest timestamp is `timestamp`. Yield the size of each resulting
-        write.
+        """Add a batch to the new segment. `timestamp` is the largest timestamp in the batch.
+
+        Whenever data is written to the file, yield the number of bytes written.
         """
         self.segment.batch_appended(last_offset, timestamp, len(batch), self._index_interval_bytes)
         for start in range(0, len(batch), BYTES_PER_STEP):

@@ -68,8 +68,10 @@ def dirty_span(
 
 
 def is_due(log: PartitionLog, span: DirtySpan) -> bool:
-    """Return whether the log is dirty enough to compact, or has exceeded its maximum compaction
-    lag.
+    """Return whether a log is due for compaction.
+
+    The log is due if it has uncompacted data, and either its dirty ratio exceeds
+    `min.cleanable.dirty.ratio` or that data is older than `max.compaction.lag.ms`.
     """
     if not span.dirty_bytes:
         return False
@@ -77,7 +79,10 @@ def is_due(log: PartitionLog, span: DirtySpan) -> bool:
 
 
 def _first_timestamp(segments: Sequence[Segment], wall_ms: int) -> int:
-    """Return the earliest first timestamp of the segments, or the current time if none is known."""
+    """Return the earliest timestamp among the first batches of the given segments.
+
+    Return the current time `wall_ms` if no segment has an earlier timestamp.
+    """
     earliest = wall_ms
     for segment in segments:
         segment.load_timestamps()

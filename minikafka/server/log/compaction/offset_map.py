@@ -93,8 +93,10 @@ class OffsetMap:
             yield
 
     def _put_each(self, data: bytes, at: int, offsets: range) -> int:
-        """Add the keys of the records and return the position after them. Common varints are
-        inlined.
+        """Add the keys of the records to the map, and return the position after the last of these
+        records.
+
+        For speed, varints of the common widths are decoded inline.
         """
         recent = self._recent
         for offset in offsets:
@@ -146,7 +148,10 @@ class OffsetMap:
 
 
 def _find_key(data: bytes, at: int) -> tuple[int, int, int]:
-    """Return (key length, key position, record end) for the record at `at` in any encoding."""
+    """Return (key length, key position, record end) for the record at position `at`.
+
+    This function accepts varints of any width.
+    """
     length, at = read_varint(data, at)
     if length < 0:
         raise MalformedRecordError("a record has a negative length")

@@ -24,9 +24,11 @@ def record_offsets(header: BatchHeader) -> range:
 
 
 def record_bounds(data: bytes, at: int, left: int) -> Sequence[int]:
-    """Return the start positions of the next records, followed by the end position of the last one.
+    """Return the start positions of several consecutive records, followed by the end of the last
+    record.
 
-    The records start at `at`. The result covers `left` records, but at most `RECORDS_PER_STEP`.
+    The first record starts at position `at`. `left` is the number of records that remain in the
+    batch. The result covers at most `RECORDS_PER_STEP` of them.
     """
     bounds = [at]
     for _ in range(min(left, RECORDS_PER_STEP)):

@@ -1,1 +1,5 @@
-"""Handles corrupt logs: finds the valid batches after damage, saves removed data, repairs logs."""
+"""Handles corrupt logs.
+
+This package finds the valid batches that follow a damaged range, saves the data that is removed
+from a log, and repairs logs.
+"""

@@ -117,9 +117,11 @@ class LogRepair:
         offset: int,
         end_offset: int | None,
     ) -> WholeBatch | Damage:
-        """Return the batch, or a `Damage` if its offset or leader epoch contradicts its neighbors.
+        """Return the batch if its offset and leader epoch are consistent with the neighboring
+        batches.
 
-        The CRC does not cover these two fields, so they need a separate check.
+        Otherwise, return a `Damage`. The CRC does not cover these two fields, so they need a
+        separate check.
         """
         header, epoch = batch.header, batch.header.partition_leader_epoch
         is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)

@@ -89,8 +89,9 @@ def _next_batch(read: Read, damaged: int, end: int, base_offset: int) -> int:
 def _candidates(read: Read, damaged: int, end: int) -> Iterator[int]:
     """Yield the positions at which a valid batch might start after a damaged batch.
 
-    The declared end of the damaged batch comes first, because a record value inside it may look
-    like a batch. After that comes every position with a v2 magic byte at the right distance.
+    The first position is the end of the damaged batch according to its length field. It is
+    preferred because a record value inside the damaged batch may look like a batch. The remaining
+    positions are those at which a batch header would have the magic byte 2.
     """
     yield _claimed_end(read, damaged)
     for start in range(damaged + 1, end, _SEARCH_BYTES):

@@ -53,7 +53,9 @@ class ProducerState:
 
     @property
     def last_sequence(self) -> int:
-        """The sequence number of the producer's last record in this epoch, or -1 without one."""
+        """The sequence number of the producer's last record in its current epoch, or -1 if there is
+        none.
+        """
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
     @property

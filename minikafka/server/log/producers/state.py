@@ -26,7 +26,11 @@ from minikafka.server.log.producers.unstable_transactions import (
 from minikafka.server.log.producers.verification_state import VerificationState
 
 _WINDOW = 5
-"""The number of batches cached per producer, which is the most a client may have in flight."""
+"""The number of batches that are cached per producer.
+
+It equals the maximum number of batches that an idempotent producer may have in flight for one
+partition.
+"""
 
 _MAX_SEQUENCE = 2**31 - 1
 
@@ -63,7 +67,9 @@ class ProducerStates:
     def begin_verification(
         self, header: BatchHeader, *, supports_epoch_bump: bool, wall_ms: int
     ) -> VerificationState | None:
-        """Return the `verification_guard` for a transactional batch from a client."""
+        """Start verifying the transaction of a batch from a client. See `verification_guard` for
+        the result.
+        """
         return self.verification_guard(
             header.producer_id,
             header.producer_epoch,
@@ -81,9 +87,11 @@ class ProducerStates:
         supports_epoch_bump: bool,
         wall_ms: int,
     ) -> VerificationState | None:
-        """Return the guard to pass to `check_guard` after the coordinator confirms the transaction.
+        """Return a guard object that identifies the pending verification of a producer's
+        transaction.
 
-        Return None if the transaction is already open in this partition and needs no verification.
+        Pass the guard to `check_guard` after the coordinator has confirmed the transaction. Return
+        None if the transaction is already open in this partition and needs no verification.
         """
         if self.is_in_transaction(producer_id, epoch):
             return None
@@ -135,7 +143,10 @@ class ProducerStates:
             )
 
     def check(self, header: BatchHeader) -> DuplicateBatch | None:
-        """Check a client's batch. Return the original if it is a duplicate, or None to append it.
+        """Check the producer epoch and sequence number of a batch from a client.
+
+        If the batch is a duplicate, return the offset and timestamp of the original batch. Return
+        None if the batch should be appended.
 
         Raises `INVALID_PRODUCER_EPOCH` for an old epoch, `OUT_OF_ORDER_SEQUENCE_NUMBER` for an
         unexpected sequence number, and `INVALID_TXN_STATE` for a non-transactional batch during a
@@ -209,10 +220,11 @@ class ProducerStates:
     def update(
         self, header: BatchHeader, base_offset: int, marker: EndTransactionMarker | None = None
     ) -> CompletedTransaction | None:
-        """Update the state for a batch appended at `base_offset`. Return the transaction it ended.
+        """Update the producer state after a batch was appended at `base_offset`.
 
-        Return None if the batch did not end a transaction. `marker` is the transaction marker in a
-        control batch. A control batch without a marker does not change the producer's state.
+        If the batch ended a transaction, return that transaction. Otherwise, return None. `marker`
+        is the transaction marker in a control batch. A control batch without a marker does not
+        change the producer's state.
         """
         producer_id = header.producer_id
         if producer_id < 0:
@@ -253,7 +265,10 @@ class ProducerStates:
     def _end(
         self, header: BatchHeader, offset: int, marker: EndTransactionMarker
     ) -> CompletedTransaction | None:
-        """Apply a transaction marker: adopt its epoch and complete the open transaction, if any."""
+        """Apply a transaction marker to the producer's state.
+
+        The producer gets the marker's epoch, and its open transaction, if any, is completed.
+        """
         producer_id = header.producer_id
         entry = self.entries.get(producer_id)
         if entry is None:
@@ -309,7 +324,10 @@ class ProducerStates:
 
 
 def follows(last_sequence: int, first_sequence: int) -> bool:
-    """Return whether `first_sequence` directly follows `last_sequence`. 0 follows 2^31-1."""
+    """Return whether the sequence number `first_sequence` directly follows `last_sequence`.
+
+    Sequence numbers wrap around from 2^31-1 to 0.
+    """
     return first_sequence == last_sequence + 1 or (
         first_sequence == 0 and last_sequence == _MAX_SEQUENCE
     )

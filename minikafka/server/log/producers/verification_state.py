@@ -2,7 +2,9 @@
 
 
 class VerificationState:
-    """A pending verification, which lasts until the transaction's first batch or its marker.
+    """The state of a transaction that the leader is verifying with the transaction coordinator.
+
+    The state lasts until the transaction's first batch or its marker is appended.
 
     The object itself serves as a guard. A batch is appended only if its guard is still the current
     one, which rejects batches whose transaction ended after the coordinator was asked.

@@ -46,12 +46,17 @@ logger = logging.getLogger("minikafka.replicas")
 
 _OUT_OF_RANGE = int(ErrorCode.OFFSET_OUT_OF_RANGE)
 _RETRY_MS = 20
-"""The initial backoff after an error. It is short because the leader often just lags the metadata.
+"""The time that a follower initially waits before it retries after an error.
+
+The wait is short, because often the leader has just not received the latest metadata yet.
 """
 
 
 class ReplicaFetcher:
-    """Replicates partitions from the broker `leader_id`. Its task runs while it has partitions."""
+    """Replicates partitions from the broker `leader_id`.
+
+    The fetcher's background task runs as long as the fetcher has partitions to replicate.
+    """
 
     def __init__(self, leader_id: int, number: int, context: FetcherContext) -> None:
         settings = context.settings
@@ -92,7 +97,9 @@ class ReplicaFetcher:
             self._wake.set()
 
     def leader_broker_changed(self) -> None:
-        """Retry immediately, because the leader's broker may have restarted or moved."""
+        """Retry fetching immediately, because the leader may have restarted or changed its
+        address.
+        """
         self._leader.disconnect_if_restarted()
         self._wake.set()
 
@@ -186,7 +193,7 @@ class ReplicaFetcher:
                 self._session.add(fetch_state)
 
     def _resume(self) -> None:
-        """Return the partitions whose pause has ended to the fetch session."""
+        """Add the paused partitions back to the fetch session if their pause has ended."""
         now_ms = loop_time_ms()
         for key, fetch_state in list(self._paused.items()):
             if fetch_state.resume_ms <= now_ms:
@@ -194,7 +201,9 @@ class ReplicaFetcher:
                 self._session.add(fetch_state)
 
     def _throttle(self) -> None:
-        """Pause the throttled partitions that are not in sync while the quota is exceeded."""
+        """Pause the throttled partitions that are not in sync, if the replication quota is
+        exceeded.
+        """
         now_ms = loop_time_ms()
         wait_ms = self._context.quota.throttle_time_ms(now_ms)
         if not wait_ms:
@@ -237,9 +246,11 @@ class ReplicaFetcher:
             self._pause(fetch_state)
 
     async def _append(self, fetch_state: PartitionFetchState, data: PartitionData) -> None:
-        """Append the fetched records, first allowing gaps or restarting the log if they require it.
+        """Append the records that were fetched from the leader.
 
-        Raises `OSError` if the disk fails.
+        If the records skip offsets, first allow gaps in the log. If the log is empty and the first
+        batch begins before the log start offset, first restart the log at that batch. Raises
+        `OSError` if the disk fails.
         """
         while fetch_state.is_current:
             try:

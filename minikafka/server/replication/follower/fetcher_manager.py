@@ -57,7 +57,11 @@ class ReplicaFetcherManager:
                 self.role_changed(partition)
 
     def role_changed(self, partition: Partition) -> None:
-        """Start, stop or reassign fetching after a partition's role changed or it was removed."""
+        """Start, stop or reassign the fetching of a partition.
+
+        Call this after the partition's leader or this broker's role has changed, or after the
+        partition was removed.
+        """
         is_followed = (
             not partition.retired and not partition.is_leader and partition.leader != NO_LEADER
         )
@@ -78,12 +82,17 @@ class ReplicaFetcherManager:
             fetcher.add_partition(partition)
 
     def log_replaced(self, partition: Partition) -> None:
-        """Restart fetching a partition whose log has moved, and discard responses in flight."""
+        """Restart fetching a partition whose log has moved to another log directory.
+
+        Responses to the fetches that are still in flight are discarded for that partition.
+        """
         self._remove(partition)
         self.role_changed(partition)
 
     def publish(self, delta: MetadataDelta) -> None:
-        """Notify the fetchers whose leader's broker registration changed in this update."""
+        """Notify each fetcher whose leader has a changed broker registration in this metadata
+        update.
+        """
         for (leader_id, _), fetcher in self._fetchers.items():
             if leader_id in delta.changed_brokers:
                 fetcher.leader_broker_changed()

@@ -67,7 +67,11 @@ class PartitionFetchState:
         )
 
     def expect_batches_of(self, size_bytes: int) -> None:
-        """Raise the fetch limit to several batches of this size, unless throttled (ADR 25)."""
+        """Set the partition's fetch size so that several batches of `size_bytes` fit into a
+        response (ADR 25).
+
+        If replication of the partition is throttled, the configured fetch size applies instead.
+        """
         partition = self.partition
         leaders = partition.log.settings.leader_replication_throttled_replicas
         is_throttled = partition.throttled_as_follower or leaders
@@ -79,11 +83,14 @@ class PartitionFetchState:
         self.failures += 1
 
     def truncation_offset(self, epoch: int, end_offset: int) -> int:
-        """Return the offset to truncate to, if the leader's `epoch` ended at `end_offset`
-        (KIP-101).
+        """Return the offset to which the follower must truncate its log (KIP-101).
 
-        If the follower does not have that epoch, return the end of its newest earlier epoch. The
-        next fetch then compares the logs again.
+        The leader has reported that `epoch` ends at `end_offset` in its log. If the follower also
+        has that epoch, the result is the lower of the two end offsets of the epoch.
+
+        If the follower has newer epochs but lacks `epoch`, the result is the start of its first
+        newer epoch, and the next fetch compares the logs again. If all of the follower's epochs are
+        older, the result is `end_offset` or the follower's log end offset, whichever is lower.
         """
         log = self.partition.log
         own_epoch, own_end_offset = log.end_offset_for_epoch(epoch)

@@ -28,7 +28,10 @@ LATEST_TIMESTAMP, EARLIEST_TIMESTAMP = -1, -2
 async def truncate_to_divergence(
     context: FetcherContext, fetch_state: PartitionFetchState, diverging: EpochEndOffset
 ) -> bool:
-    """Truncate the log to the point of divergence. Return False if the log did not change."""
+    """Truncate the follower's log to the point where it diverges from the leader's log.
+
+    Return whether the log changed.
+    """
     before = _end_of(fetch_state.partition.log)
     offset = fetch_state.truncation_offset(diverging.epoch, diverging.end_offset)
     await truncate(context, fetch_state, offset)
@@ -36,7 +39,10 @@ async def truncate_to_divergence(
 
 
 async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, offset: int) -> None:
-    """Truncate the log to `offset` and lower the high watermark to match. Raises `OSError`."""
+    """Truncate the log to `offset`, and lower the high watermark to match.
+
+    Raises `OSError` if the disk fails.
+    """
     partition = fetch_state.partition
     before = partition.log.log_end_offset
     await _directory_of(context, partition).truncate_log(
@@ -51,7 +57,9 @@ async def truncate(context: FetcherContext, fetch_state: PartitionFetchState, of
 async def truncate_fully_and_start_at(
     context: FetcherContext, fetch_state: PartitionFetchState, offset: int
 ) -> None:
-    """Delete all data in the log and restart it at `offset`. Raises `OSError`."""
+    """Delete all data in the log and restart the log at `offset`. Raises `OSError` if the disk
+    fails.
+    """
     partition = fetch_state.partition
     await _directory_of(context, partition).truncate_log_fully(
         partition.topic, partition.index, offset, lambda: fetch_state.is_current

@@ -144,7 +144,9 @@ class AlterPartitionManager:
 
 
 def _summary(changes: list[IsrChange]) -> str:
-    """Describe the first few ISR changes of a request for the log, and count the rest."""
+    """Return a text for a log message that lists the first few ISR changes and the number of other
+    changes.
+    """
     named = [
         f"{change.partition.name} from {sorted(change.partition.isr)} to {sorted(change.isr)}"
         for change in changes[:_LOGGED_CHANGES]

@@ -20,10 +20,14 @@ if TYPE_CHECKING:
     from minikafka.server.replication.purgatory import Purgatory
 
 EXPECTED_FOR_MS = 5000
-"""The time after which the leader stops expecting a follower, whose log directory may have failed.
+"""The time for which the leader waits for a follower to start fetching a new partition.
+
+The follower may never start, for example if its log directory has failed.
 """
 EXPECTED_WAIT_MS = 20
-"""The maximum time that a fetch from an expected follower waits for data."""
+"""The maximum time for which a fetch waits for data while its follower has a new partition to
+add.
+"""
 
 
 class FollowerFetchWaits:
@@ -37,7 +41,13 @@ class FollowerFetchWaits:
         self._waiting: dict[int, dict[DelayedOperation, None]] = {}
 
     def role_changed(self, partition: Partition) -> None:
-        """Mark a partition's followers as expected if this broker leads it, else unmark them."""
+        """Update which followers are expected to start fetching a partition, after a leadership
+        change.
+
+        If this broker leads the partition, it expects each follower that has not fetched the
+        partition yet, and completes that follower's waiting fetches. Otherwise, it no longer
+        expects any follower for the partition.
+        """
         if not partition.is_leader:
             for partitions in self._expected.values():
                 partitions.pop(partition, None)
@@ -65,7 +75,11 @@ class FollowerFetchWaits:
         return self.max_wait_ms(replica_id, wait_ms)
 
     def max_wait_ms(self, replica_id: int, wanted_ms: int) -> int:
-        """Return `wanted_ms`, or less if the follower has yet to fetch a new partition."""
+        """Return how long a follower's fetch may wait for data.
+
+        The result is `wanted_ms`, or less if the follower has not started fetching a new partition
+        yet.
+        """
         expected = self._expected.get(replica_id)
         if not expected:
             return wanted_ms
@@ -82,8 +96,9 @@ class FollowerFetchWaits:
         self._waiting.get(replica_id, {}).pop(fetch, None)
 
     def expire_now(self, partition: Partition) -> None:
-        """Complete the waiting fetches of a partition's followers, so they see its new start
-        offset.
+        """Complete the waiting fetches of a partition's followers immediately.
+
+        The followers then learn the partition's new log start offset without delay.
         """
         for replica_id in partition.followers:
             self._expire_now(replica_id)

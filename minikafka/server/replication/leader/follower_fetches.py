@@ -100,7 +100,9 @@ class FollowerFetches:
         )
 
     def record_sent(self, partition: Partition, size: int) -> None:
-        """Count `size` bytes sent to a follower against the quota, for a throttled partition."""
+        """Count `size` bytes that were sent to a follower against the quota, if the partition is
+        throttled.
+        """
         if partition.throttled_as_leader:
             self._quota.record(size, loop_time_ms())
 

@@ -24,7 +24,7 @@ from minikafka.server.replication.leader.follower_state import UNKNOWN
 from minikafka.server.replication.partition import Partition
 
 RECOVERED = 0
-"""The leader recovery state of a leader that is serving, even after an unclean election."""
+"""The `LeaderRecoveryState` value that a serving leader reports, even after an unclean election."""
 
 
 class IsrChange(NamedTuple):
@@ -119,7 +119,10 @@ def update_joining(partition: Partition, now_ms: int, lag_max_ms: int) -> bool:
 
 
 def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Return an ISR change that adds the caught-up followers, unless another change is pending."""
+    """Return an ISR change that adds the followers that have caught up.
+
+    Return None if there are no such followers or another change is pending.
+    """
     if not partition.is_leader or partition.pending_isr is not None:
         return None
     added = caught_up_replicas(partition, now_ms, lag_max_ms)
@@ -127,7 +130,10 @@ def prepare_isr_expand(partition: Partition, now_ms: int, lag_max_ms: int) -> Is
 
 
 def prepare_isr_shrink(partition: Partition, now_ms: int, lag_max_ms: int) -> IsrChange | None:
-    """Return an ISR change that removes the lagging followers, unless another change is pending."""
+    """Return an ISR change that removes the lagging followers.
+
+    Return None if there are no such followers or another change is pending.
+    """
     if not partition.is_leader or partition.pending_isr is not None or len(partition.isr) < 2:
         return None
     removed = out_of_sync_replicas(partition, now_ms, lag_max_ms)

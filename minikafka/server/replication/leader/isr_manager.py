@@ -1,9 +1,8 @@
 """Maintains the in-sync replica set (ISR) of each partition that this broker leads.
 
 The leader checks whether a follower can join whenever the follower fetches or its broker's
-registration changes. It checks for lagging followers at half the interval
-`replica.lag.time.max.ms`. The rules are in `isr`, and `alter_partition_manager` sends the changes
-to the controller.
+registration changes. It checks for lagging followers twice per `replica.lag.time.max.ms`. The rules
+are in `isr`, and `alter_partition_manager` sends the changes to the controller.
 """
 
 from __future__ import annotations
@@ -89,14 +88,18 @@ class IsrManager:
                 self._purgatory.deleted(partition)
 
     def is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
-        """Return whether a broker is active and has this epoch (-1 matches any), so may join an
-        ISR.
+        """Return whether a broker may join an ISR.
+
+        The broker must be active and have the given broker epoch. An epoch of -1 matches any broker
+        epoch.
         """
         broker = self._image.brokers.get(broker_id)
         return broker is not None and broker.is_active and broker_epoch in (NO_EPOCH, broker.epoch)
 
     def maybe_expand_isr(self, partition: Partition) -> None:
-        """Propose adding the followers that have caught up to the partition's ISR."""
+        """Propose to the controller that the followers that have caught up join the partition's
+        ISR.
+        """
         if len(partition.isr) > len(partition.followers):
             return
         now_ms = loop_time_ms()

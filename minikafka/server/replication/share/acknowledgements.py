@@ -27,7 +27,10 @@ class AcknowledgeType(IntEnum):
 
 
 class AcknowledgementBatch(Protocol):
-    """Acknowledges an inclusive offset range, with one overall type or one type per offset."""
+    """The acknowledgement of an inclusive range of offsets.
+
+    It has either one acknowledgement type for the whole range, or one type for each offset.
+    """
 
     first_offset: int
     last_offset: int
@@ -54,7 +57,11 @@ def validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> Non
 
 
 def runs(batch: AcknowledgementBatch, start_offset: int) -> Iterator[tuple[int, int, int]]:
-    """Yield (first offset, last offset, type) for each run of one type, from `start_offset` on."""
+    """Yield (first offset, last offset, type) for each range of offsets with the same
+    acknowledgement type.
+
+    Offsets below `start_offset` are skipped.
+    """
     first, types = max(batch.first_offset, start_offset), batch.acknowledge_types
     if len(types) == 1:
         yield first, batch.last_offset, types[0]

@@ -30,12 +30,18 @@ FINISHED: Final = (RecordState.ACKNOWLEDGED, RecordState.ARCHIVED)
 
 
 class Delivery(NamedTuple):
-    """The delivery status of a record. `member_id` and `lock_ends_ms` apply only while acquired."""
+    """The delivery status of a record.
+
+    `member_id` and `lock_ends_ms` are meaningful only while a member has acquired the record.
+    """
 
     state: RecordState
     delivery_count: int = 0
     first_acquired: range = range(0)
-    """The offset range in which the record was first delivered. Late retries use a fraction of it.
+    """The range of offsets that were acquired together when the record was first delivered.
+
+    After several failed deliveries, each further attempt delivers only a fraction of this many
+    records.
     """
     member_id: str = ""
     lock_ends_ms: int = 0
@@ -100,7 +106,11 @@ class InFlightRecords:
         ranges[begin:end] = made
 
     def advance(self, at_least: int = 0) -> None:
-        """Advance the start offset to `at_least`, and then past all finished records."""
+        """Advance the start offset to `at_least`, and then to the first record that is not
+        finished.
+
+        A record is finished once it has been acknowledged or archived.
+        """
         ranges, start, passed = self.ranges, max(self.start_offset, at_least), 0
         for _, last, delivery in ranges:
             if last >= start and delivery.state not in FINISHED:

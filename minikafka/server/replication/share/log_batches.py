@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from minikafka.server.log.partition_log import PartitionLog
 
 _READ_BYTES: Final = 4096
-"""The read size for headers. It covers many small batches, and wastes little on a large batch."""
+"""The number of bytes to read at a time when scanning batch headers.
+
+One read covers many small batches, but does not read much unneeded data from a large batch.
+"""
 
 
 class LogBatches:
@@ -50,7 +53,10 @@ class LogBatches:
         self.first_offset = self._headers[0].base_offset
 
     def end_of_batch(self, offset: int) -> int:
-        """Return the last offset of the first batch that reaches `offset`, or of the last batch."""
+        """Return the last offset of the first batch that ends at or after `offset`.
+
+        If all batches end before `offset`, return the last offset of the last batch.
+        """
         last_offsets = self._last_offsets
         while last_offsets[-1] < offset:
             if not self._read_header():
@@ -58,16 +64,24 @@ class LogBatches:
         return last_offsets[bisect_left(last_offsets, offset)]
 
     def borders(self, first_offset: int, last_offset: int) -> list[int]:
-        """Return the base offsets of the batches after `first_offset`, up to `last_offset`."""
+        """Return the base offsets of the batches that start after `first_offset` and at or before
+        `last_offset`.
+        """
         headers = self._between(first_offset, last_offset)
         return [each.base_offset for each in headers if each.base_offset > first_offset]
 
     def aborted(self, first_offset: int, last_offset: int) -> Iterator[tuple[int, int]]:
-        """Yield the ranges of these offsets that hold aborted records, excluding the markers."""
+        """Yield the ranges between `first_offset` and `last_offset` that hold records of aborted
+        transactions.
+
+        The ranges do not include the abort markers.
+        """
         if self._log is None:
             return
         by_producer: dict[int, list[int]] = {}
-        """For each producer, the alternating first and last offsets of its aborted transactions."""
+        """Maps each producer id to the offsets of its aborted transactions, as [first, last, first,
+        last, ...].
+        """
         for each in sorted(self._log.reader.aborted_transactions(first_offset, last_offset + 1)):
             by_producer.setdefault(each.producer_id, []).extend(
                 (each.first_offset, each.last_offset)

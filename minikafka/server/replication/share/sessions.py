@@ -76,16 +76,23 @@ class ShareSession:
         return self.partitions.pop(partition, None)
 
     def changed(self, partition: TopicIdPartition) -> None:
-        """Mark a partition as a candidate, because it may have records to acquire."""
+        """Mark a partition to be checked by the next fetch, because it may have records to
+        acquire.
+        """
         if partition in self.partitions:
             self.candidates[partition] = None
 
     def move_to_end(self, partition: TopicIdPartition) -> None:
-        """Move a partition to the end of the candidates, so that the others are served first."""
+        """Move a partition to the end of the fetch order, so that the other partitions are served
+        first.
+        """
         self.candidates[partition] = self.candidates.pop(partition, None)
 
     def recheck_all_if_due(self, now_ms: int) -> None:
-        """Periodically make all partitions candidates, as ACLs or group offsets can change."""
+        """Mark all partitions to be checked by the next fetch, if the periodic recheck is due.
+
+        The recheck is needed because ACLs or the group's offsets may have changed.
+        """
         if now_ms - self._last_recheck_ms >= _RECHECK_INTERVAL_MS:
             self._last_recheck_ms = now_ms
             self.candidates.update(dict.fromkeys(self.partitions))

@@ -47,15 +47,22 @@ class Batches(Protocol):
     first_offset: int
 
     def end_of_batch(self, offset: int) -> int:
-        """Return the last offset of the first batch that reaches `offset`, or of the last batch."""
+        """Return the last offset of the first batch that ends at or after `offset`.
+
+        If all batches end before `offset`, return the last offset of the last batch.
+        """
         ...
 
     def borders(self, first_offset: int, last_offset: int) -> Iterable[int]:
-        """Return the base offsets of the batches after `first_offset`, up to `last_offset`."""
+        """Return the base offsets of the batches that start after `first_offset` and at or before
+        `last_offset`.
+        """
         ...
 
     def aborted(self, first_offset: int, last_offset: int) -> Iterable[tuple[int, int]]:
-        """Return the ranges of these offsets that are withheld because they were aborted."""
+        """Return the ranges within the given offsets that are not delivered because their
+        transaction was aborted.
+        """
         ...
 
 
@@ -94,7 +101,10 @@ class SharePartition:
     def __init__(
         self, start_offset: int, written_start_offset: int, stored: Iterable[StateBatch] = ()
     ) -> None:
-        """Restore the state from `stored`. Offsets between its batches count as never acquired."""
+        """Restore the delivery state from `stored`, the state that the share coordinator has saved.
+
+        Offsets that lie between the stored ranges count as never acquired.
+        """
         self.written_start_offset = written_start_offset
         self.given_up: list[RecordRange] = []
         self._changes: list[StateBatch] = []
@@ -110,7 +120,11 @@ class SharePartition:
     # -- acquiring --------------------------------------------------------------------------------
 
     def next_fetch_offset(self, config: DeliveryConfig) -> int | None:
-        """Return the lowest offset that can be acquired, or None if the window is full."""
+        """Return the lowest offset that can be acquired.
+
+        Return None if no in-flight record is available and the limit on in-flight records has been
+        reached.
+        """
         in_flight = self.in_flight
         for first, _, delivery in in_flight.ranges:
             if delivery.state is _AVAILABLE:
@@ -120,8 +134,9 @@ class SharePartition:
     def acquire(
         self, demand: AcquireRequest, batches: Batches, config: DeliveryConfig, now_ms: int
     ) -> list[Acquired]:
-        """Acquire the lowest available offsets in `batches`, taking released records before new
-        ones.
+        """Acquire the lowest available offsets in `batches` for a member of the share group.
+
+        Records that are due for redelivery are acquired before new records.
         """
         in_flight = self.in_flight
         # Compaction has removed these offsets.
@@ -152,13 +167,19 @@ class SharePartition:
         return acquired
 
     def _window_capacity(self, config: DeliveryConfig) -> int:
-        """Return the remaining capacity of the in-flight window. Finished records also count."""
+        """Return how many more records may be in flight before the partition's limit is reached.
+
+        Records that are already acknowledged or archived count as in flight until the start offset
+        has passed them.
+        """
         in_flight = self.in_flight
         return config.partition_max_record_locks - (in_flight.end_offset - in_flight.start_offset)
 
     def _admit(self, wanted: int, demand: AcquireRequest, batches: Batches) -> int:
-        """Add whole batches with `wanted` new records to the window. Return the last offset to
-        acquire.
+        """Start tracking enough whole batches to provide `wanted` new records, as far as they are
+        available.
+
+        Return the last offset that the member should acquire.
         """
         in_flight = self.in_flight
         first = in_flight.end_offset
@@ -204,8 +225,10 @@ class SharePartition:
         config: DeliveryConfig,
         now_ms: int,
     ) -> None:
-        """Apply all of the validated acknowledgements or none. Finished leading offsets are
-        ignored.
+        """Apply a member's validated acknowledgements. If one of them is rejected, none is applied.
+
+        Offsets below the start offset of the share partition are ignored, because those records are
+        already finished.
 
         Raises `INVALID_RECORD_STATE` if the member does not hold a record or renewal is disabled,
         and `INVALID_REQUEST` if an offset has never been acquired.
@@ -317,11 +340,12 @@ def _lock(member_id: str, ends_ms: int, acquired: list[Acquired], records: Recor
 
 
 def _late_attempt_size(delivery: Delivery, limit: int) -> int:
-    """Return the maximum number of records in a late redelivery, or 0 for an early attempt.
+    """Return the maximum number of records to deliver together after repeated failed deliveries.
 
-    From half of the delivery limit on, each attempt halves the number of records, and the last
-    attempt has a single record. A record that crashes its consumer therefore does not cause its
-    neighbors to be archived.
+    Return 0, meaning no special limit, until the delivery count reaches half of the delivery limit
+    (and at least 2). From then on, each attempt halves the number of records, and the last attempt
+    has a single record. A record that crashes its consumer therefore does not cause its neighbors
+    to be archived.
     """
     count, threshold = delivery.delivery_count, max(2, (limit + 1) // 2)
     if count < threshold:

@@ -35,7 +35,10 @@ _SHOWN_COUNT = 5
 
 
 class AbsentLogs:
-    """The missing logs of one broker. `online` returns the online log directories by their ids."""
+    """The logs that one broker should have but cannot find.
+
+    `online` is a function that returns the online log directories by their ids.
+    """
 
     def __init__(
         self, node_id: int, online: Callable[[], dict[UUID, LogDirectory]], log_dirs_count: int

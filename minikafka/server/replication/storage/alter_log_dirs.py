@@ -46,11 +46,16 @@ if TYPE_CHECKING:
 _LOG = logging.getLogger("minikafka.replicas")
 
 _FINAL_COPY_BYTES = 1 << 20
-"""The amount of data that may be copied and flushed while the event loop is blocked."""
+"""The amount of data that may remain for the last step of moving a log to another directory.
+
+That step blocks the event loop while it copies and flushes the data.
+"""
 
 
 class Replicas(Protocol):
-    """The part of the replica manager that log directory moves need."""
+    """The part of the replica manager's interface that is needed to move replicas between log
+    directories.
+    """
 
     log_manager: LogManager
     on_misplaced: Callable[[str, int], None]
@@ -85,7 +90,7 @@ class FutureReplica:
 
 
 class ReplicaAlterLogDirsManager:
-    """Runs the moves of replicas between the log directories of one broker."""
+    """Moves replicas between the log directories of one broker."""
 
     def __init__(
         self,
@@ -106,7 +111,9 @@ class ReplicaAlterLogDirsManager:
         )
 
     def start(self, scope: Scope) -> None:
-        """Restart the moves that the previous run did not finish."""
+        """Restart the replica moves between log directories that were unfinished when the broker
+        last stopped.
+        """
         self._scope = scope
         logs = self._replicas.log_manager
         for key, directory in logs.interrupted_moves.items():
@@ -120,20 +127,31 @@ class ReplicaAlterLogDirsManager:
         self._quota.limit = settings.replica_alter_log_dirs_io_max_bytes_per_second
 
     def publish(self, delta: MetadataDelta) -> None:
-        """Wake the moves whose partitions changed, because their new directory may be assigned."""
+        """Notify each task that is moving a replica to another log directory if its partition's
+        metadata changed.
+
+        Before it switches to the copy of the log, such a task waits until the metadata shows that
+        the controller has assigned the replica to the target directory.
+        """
         for key, future in self._futures.items():
             if key in delta.changed_partitions:
                 future.metadata_changed.set()
 
     def future(self, topic: str, index: int) -> FutureReplica | None:
-        """Return the move in progress for a replica, or None if the replica is not being moved."""
+        """Return the state of a replica's move to another log directory, or None if it is not being
+        moved.
+        """
         return self._futures.get((topic, index))
 
     def __iter__(self) -> Iterator[FutureReplica]:
         return iter(list(self._futures.values()))
 
     def move(self, partition: Partition, directory: LogDirectory) -> None:
-        """Start moving a replica to `directory`, replacing an earlier move. Raises `OSError`."""
+        """Start moving a replica to `directory`.
+
+        If the replica is already being moved to a different directory, that move is cancelled.
+        Raises `OSError` if the copy of the log cannot be created.
+        """
         key = partition.topic, partition.index
         present = self._futures.get(key)
         if present is not None:
@@ -154,7 +172,9 @@ class ReplicaAlterLogDirsManager:
         future.task = self._scope.spawn(self._move(future), f"move {partition.name}")
 
     def cancel(self, topic: str, index: int) -> None:
-        """Cancel the move of a replica, if there is one, and discard the copy."""
+        """Cancel a replica's move to another log directory, if there is one, and discard the
+        partial copy.
+        """
         future = self._futures.pop((topic, index), None)
         if future is None:
             return
@@ -163,13 +183,16 @@ class ReplicaAlterLogDirsManager:
         self._discard(future)
 
     def directory_failed(self, directory: LogDirectory) -> None:
-        """Cancel all moves into a log directory that has failed."""
+        """Cancel all replica moves whose target is a log directory that has failed."""
         for key, future in list(self._futures.items()):
             if future.directory is directory:
                 self.cancel(*key)
 
     def close(self) -> None:
-        """Stop all moves at shutdown. The copies stay on disk, so the moves restart later."""
+        """Stop moving replicas, because the broker is shutting down.
+
+        The partial copies stay on disk, so that the next startup finds them and restarts the moves.
+        """
         for future in self:
             if future.task is not None:
                 future.task.cancel()
@@ -232,7 +255,9 @@ class ReplicaAlterLogDirsManager:
             threshold_bytes *= 2
 
     async def _copy_to_the_end(self, future: FutureReplica) -> int:
-        """Copy until the future log has nearly caught up, and return the number of bytes copied."""
+        """Copy batches until the copy of the log has nearly caught up. Return the number of bytes
+        copied.
+        """
         copied_bytes = 0
         while step_bytes := self._copy_step(future):
             copied_bytes += step_bytes

@@ -13,15 +13,17 @@ MAX_SLICE_NS = 2_000_000
 IDLE_TURN_NS = 60_000
 """An event loop iteration that takes longer than this is assumed to have served a request."""
 OTHERS_PER_SLICE = 4
-"""The ratio of the time that other work has just used to the length of the cleaner's next slice.
+"""The log cleaner's next time slice is the time that other work has just used, divided by this
+number.
 
-The cleaner therefore adds little latency, and still gets a fifth of a saturated event loop.
+The cleaner therefore adds little latency, and still gets a fifth of the time of a saturated event
+loop.
 """
 QUIET_AFTER_NS = 5_000_000
 QUIET_SLICE_NS = 500_000
-"""The slice length after `QUIET_AFTER_NS` without requests.
+"""The length of the log cleaner's time slice when no request has arrived for `QUIET_AFTER_NS`.
 
-With this longer slice, idle event loop iterations take only a tenth of the time.
+With this longer slice, the idle event loop iterations between slices take only a tenth of the time.
 """
 STEPS_PER_SLICE = 500
 """The maximum number of steps per slice.
@@ -42,7 +44,9 @@ class CleanerPace:
         self._steps = 0
 
     def is_over(self, moved_bytes: int) -> bool:
-        """Account for a step that read or wrote `moved_bytes`. Return whether the slice is over."""
+        """Record that a compaction step read or wrote `moved_bytes`. Return whether the time slice
+        is over.
+        """
         self._moved_bytes += moved_bytes
         self._steps += 1
         return self._steps >= STEPS_PER_SLICE or self._time_ns() >= self._slice_end

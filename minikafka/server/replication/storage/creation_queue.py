@@ -29,8 +29,10 @@ class LogCreationQueue:
         self._is_scheduled = False
 
     def run(self) -> None:
-        """Start creating the queued logs: now if there are few, and otherwise in the next
-        iteration.
+        """Start creating the queued logs.
+
+        If only a few logs are queued, creation starts immediately. Otherwise, it starts in the next
+        event loop iteration.
         """
         if len(self.waiting) <= LOGS_PER_TURN:
             self._create_some(IMMEDIATE_LOG_COUNT, MAX_TURN_MS)

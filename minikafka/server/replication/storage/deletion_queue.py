@@ -18,7 +18,10 @@ IMMEDIATE_LOG_COUNT = 64
 
 
 class LogDeletionQueue:
-    """Deletes the logs in `waiting`. The caller adds each log with its topic's last settings."""
+    """Deletes the logs in the queue `waiting`.
+
+    The caller adds each log to the queue, together with the last known settings of its topic.
+    """
 
     def __init__(
         self, logs: LogManager, on_failure: Callable[[LogDirectory, OSError], None]
@@ -37,7 +40,9 @@ class LogDeletionQueue:
             run_in_slices(self._delete_all())
 
     def finish(self, key: TopicPartition) -> None:
-        """Delete this log now if it is queued, because a new log needs its name."""
+        """Delete a partition's log now if it is queued for deletion, because a new log needs the
+        same name.
+        """
         settings = self.waiting.pop(key, None)
         if settings is not None:
             self._delete(key, settings)

@@ -139,7 +139,10 @@ class LogCleaner:
     def _dirty_span(
         self, partition: Partition, log: PartitionLog, directory: LogDirectory, wall_ms: int
     ) -> DirtySpan | None:
-        """Return a log's dirty range, or None if compaction is not due. Raises `OSError`."""
+        """Return the range of a log that needs compaction, or None if compaction is not due.
+
+        Raises `OSError` if the log cannot be read.
+        """
         try:
             span = dirty_span(
                 log,

@@ -50,7 +50,11 @@ class LogFlusher:
         self._unflushed_since_ms: dict[Partition, int] = {}
 
     def start(self) -> None:
-        """Start flushing all current and future replicas, and schedule the `flush.ms` checks."""
+        """Start flushing the logs of this broker's replicas, including replicas that are added
+        later.
+
+        This also schedules the periodic checks of `flush.ms`.
+        """
         for partition in self._replicas:
             self._add(partition)
         self._replicas.on_started.append(self._add)
@@ -58,7 +62,9 @@ class LogFlusher:
             self._age_clock.call_later(self._check_interval_ms, self._check)
 
     def request(self, partition: Partition) -> None:
-        """Queue a partition for flushing. The flush includes all data appended until it starts."""
+        """Queue a partition for flushing. The flush covers all data that is appended before the
+        flush starts.
+        """
         self._due[partition] = None
         if not self._is_running:
             self._is_running = True

@@ -39,7 +39,9 @@ class LogManager:
         wall_clock: WallClock,
         random: Random,
     ) -> None:
-        """Create the manager. Entries of `log.dirs` missing from `directories` count as offline."""
+        """Create the manager. A directory in `log.dirs` that is not in `directories` counts as
+        offline.
+        """
         self._node_id = settings.node_id
         self.producer_expiration_ms = settings.producer_id_expiration_ms
         self._wall_clock = wall_clock
@@ -90,7 +92,9 @@ class LogManager:
         self.producer_expiration_ms = settings.producer_id_expiration_ms
 
     def is_cordoned(self, directory: LogDirectory) -> bool:
-        """Return whether a directory is cordoned, so that it gets no new replicas (KIP-1066)."""
+        """Return whether a directory is in `cordoned.log.dirs`, so that new replicas avoid it
+        (KIP-1066).
+        """
         return directory.path in self._cordoned
 
     def _is_assigned(
@@ -137,10 +141,14 @@ class LogManager:
     def choose_directory(
         self, topic: str, index: int, partition: PartitionImage
     ) -> LogDirectory | None:
-        """Choose the directory for a new log: the requested or assigned one, else the least used.
+        """Choose the log directory for a new log.
 
-        Return None if the log may exist in an unavailable directory, because an empty log must not
-        replace it.
+        The first choice is the directory that was requested with `want`, and the second is the
+        directory that the metadata assigns. Otherwise, choose the directory with the fewest logs,
+        preferring directories that are not cordoned.
+
+        Return None if no directory is online. Also return None if the log may exist in an
+        unavailable directory, because an empty log must not replace it.
         """
         key = topic, index
         if key in self.absent and not self.absent.may_create(key, partition):
@@ -161,11 +169,16 @@ class LogManager:
         )
 
     def want(self, topic: str, index: int, directory: LogDirectory) -> None:
-        """Request `directory` for a partition, in case it is later assigned to this broker."""
+        """Remember to create a partition's log in `directory` if the partition is later assigned to
+        this broker.
+        """
         self._wanted[topic, index] = directory
 
     def log_moved(self, topic: str, index: int, directory: LogDirectory, delay_ms: int) -> None:
-        """Record that a log has moved to `directory`, and delete the old copy. Raises `OSError`."""
+        """Record that a log has moved to `directory`, and delete the old copy.
+
+        Raises `OSError` if the disk fails.
+        """
         former = self._directories[topic, index]
         self._directories[topic, index] = directory
         unique = random_uuid(self._random)
@@ -182,7 +195,10 @@ class LogManager:
     def open_log(
         self, directory: LogDirectory, topic: TopicImage, index: int, settings: TopicSettings
     ) -> PartitionLog:
-        """Open a partition's log, or create it if needed. Raises `CorruptLogError` or `OSError`."""
+        """Open a partition's log, or create the log if it does not exist.
+
+        Raises `CorruptLogError` if the log is corrupt, and `OSError` if the disk fails.
+        """
         key = (topic.name, index)
         create = partial(directory.create_log, topic_id=topic.topic_id)
         log = (directory.open_log if key in self._directories else create)(
@@ -196,7 +212,9 @@ class LogManager:
         return log
 
     async def keep_log_starts(self, partitions: Iterable[Partition]) -> None:
-        """Make the log start offsets of these partitions durable. Raises `OSError`."""
+        """Make the log start offsets of the given partitions durable. Raises `OSError` if the disk
+        fails.
+        """
         by_directory: dict[LogDirectory, list[tuple[str, int]]] = {}
         for partition in partitions:
             directory = self._directories.get((partition.topic, partition.index))

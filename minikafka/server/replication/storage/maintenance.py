@@ -88,7 +88,11 @@ class Maintenance:
         self._is_stopped = True
 
     def delete_old_segments(self) -> Steps[None]:
-        """Apply retention by time, size and log start offset to each partition, in steps."""
+        """Delete each partition's segments that exceed its retention time or size, or precede its
+        log start offset.
+
+        The work is split into steps, so that it does not block the event loop.
+        """
         for partition in list(self._replicas):
             try:
                 yield from self._apply_retention(partition)

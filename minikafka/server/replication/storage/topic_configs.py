@@ -44,7 +44,7 @@ class TopicConfigs:
         ]
 
     def publish(self, delta: MetadataDelta) -> bool:
-        """Invalidate the settings that a metadata change affects. Return whether any config
+        """Drop the cached topic settings that a metadata change affects. Return whether any config
         changed.
         """
         for name in delta.deleted_topics:
