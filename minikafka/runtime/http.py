@@ -76,5 +76,8 @@ def _exchange(request: HttpRequest) -> tuple[int, bytes]:
             while piece := response.read1(_BODY_MAX_BYTES):
                 body += piece
                 if len(body) > _BODY_MAX_BYTES or time.monotonic() > deadline:
-                    raise OSError("the HTTP response is too large or takes too long")
+                    raise OSError(
+                        "the HTTP response exceeds the size limit or did not arrive within the "
+                        "timeout"
+                    )
             return response.status, body

@@ -113,9 +113,14 @@ class LogAppender:
             batch = view[position : position + header.size_bytes]
             base_offset = header.base_offset
             if not has_valid_crc(batch):
-                raise CorruptRecordError(f"{self._name()}: wrong CRC at offset {base_offset}")
+                raise CorruptRecordError(
+                    f"{self._name()}: the fetched batch has a wrong CRC at offset {base_offset}"
+                )
             if base_offset != end_offset:
-                reason = f"{self._name()}: expected offset {end_offset} but got {base_offset}"
+                reason = (
+                    f"{self._name()}: expected offset {end_offset}, but the fetched batch starts "
+                    f"at offset {base_offset}"
+                )
                 if base_offset < end_offset:
                     if log.log_start_offset == end_offset <= header.last_offset:
                         raise BatchAroundStartError(base_offset)

@@ -125,7 +125,9 @@ class LogDirectory:
         try:
             lock = disk.lock(f"{path}/{LOCK_FILE}")
         except BlockingIOError:
-            raise LogDirectoryError(path, "another process holds its lock") from None
+            raise LogDirectoryError(
+                path, "another process holds the lock on this directory"
+            ) from None
         try:
             directory = cls(disk, path, lock, meta)
         except LogDirectoryError:
@@ -307,7 +309,9 @@ class LogDirectory:
         """
         path = self._rename(topic, partition, unique, STRAY_SUFFIX)
         _LOG.warning(
-            "%s: set aside as stray, because the metadata does not assign it to this broker", path
+            "%s: marked this directory as stray, because the cluster metadata does not assign "
+            "its partition to this broker",
+            path,
         )
         return path
 

@@ -58,7 +58,11 @@ def verified_leader_epochs(
         segments, log_end_offset, NO_EPOCH if epochs is None else epochs.latest
     )
     if epochs is None or found.entries() != epochs.entries():
-        _LOG.error("%s/%s: rebuilt from the batches in the log", directory, LEADER_EPOCHS)
+        _LOG.error(
+            "%s/%s: this checkpoint was rebuilt from the batches in the log",
+            directory,
+            LEADER_EPOCHS,
+        )
         found.dirty = True
     return found
 
@@ -107,11 +111,14 @@ def _contradiction(
         # A power failure can leave an empty checkpoint file, which parses as having no entries.
         offset, epoch = max(oldest.base_offset, first_offset), oldest.partition_leader_epoch
         if epochs.at(offset) != epoch:
-            return f"offset {offset} has leader epoch {epoch}, not {epochs.at(offset)}"
+            return (
+                f"offset {offset} has leader epoch {epoch} in the log, but epoch "
+                f"{epochs.at(offset)} in the checkpoint"
+            )
     for epoch, start_offset in inside:
         first = _batch_reaching(segments, start_offset)
         if first is None or first.partition_leader_epoch < epoch:
-            return f"epoch {epoch} does not begin at offset {start_offset}"
+            return f"leader epoch {epoch} does not begin at offset {start_offset} in the log"
         # Compaction may have removed the epoch's first batch. If the batch exists, it must match.
         begins_inside = first.base_offset < start_offset and start_offset != first_offset
         if begins_inside or (

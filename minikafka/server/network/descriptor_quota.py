@@ -83,9 +83,9 @@ class DescriptorQuota:
         if now >= self._next_warning_s and open_ones:
             self._next_warning_s = now + _WARN_EVERY_S
             logger.warning(
-                "%d connections is the most that the limit of %d open files allows: idle "
-                "connections "
-                "are closed and new ones must wait. Raise the limit (ulimit -n, LimitNOFILE=). "
+                "this node has %d connections, the most that the limit of %d open files allows. "
+                "Idle connections are being closed, and new connections must wait. "
+                "Raise the limit with `ulimit -n` or with systemd's LimitNOFILE setting. "
                 "Most connections are from %s",
                 self._count_sockets() + len(self.arriving),
                 descriptor_shares().limit,

@@ -45,7 +45,8 @@ class PendingAuthentications:
         if len(self._timers) >= PENDING_MAX:
             self._evict(
                 next(iter(self._timers)),
-                f"{PENDING_MAX} connections have not authenticated, and this is the oldest",
+                f"{PENDING_MAX} connections have not authenticated, and this connection is the "
+                "oldest of them",
             )
         # Log the timeout at debug level, because controllers and port monitors connect without
         # sending.

@@ -219,7 +219,7 @@ class Server:
         closable.sort(key=lambda c: (c.busy, c.receiver.active or c.sender.active, c.quiet_since))
         for connection in closable[:count]:
             connection.abort(
-                "the connection is idle and the broker is over "
+                "the broker has more connections than allowed by "
                 f"max.connections={self.limits.max_connections}"
             )
 

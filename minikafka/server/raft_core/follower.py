@@ -217,7 +217,7 @@ class Follower:
             return False
         if data.records:
             assert isinstance(data.records, (bytes, bytearray, memoryview)), (
-                "received data must be in memory"
+                "the data in a received response must be bytes, not a file region"
             )
             self._append(memoryview(data.records))
         quorum.learn_leaders_high_watermark(data.high_watermark)
@@ -303,7 +303,9 @@ class Follower:
         assert isinstance(state, FollowerState)
         self._leader_responded(state)
         chunk = data.unaligned_records
-        assert isinstance(chunk, (bytes, bytearray, memoryview)), "received data must be in memory"
+        assert isinstance(chunk, (bytes, bytearray, memoryview)), (
+            "the data in a received response must be bytes, not a file region"
+        )
         is_last = self._snapshot_position + len(chunk) >= data.size
         if not chunk and not is_last:
             self._abandon_snapshot()

@@ -152,7 +152,9 @@ class Leader:
             error_response = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
             quorum.effects.respond(token, error_response)
             return
-        assert is_for_metadata(request), "the request handler must reject other fetches"
+        assert is_for_metadata(request), (
+            "the request handler must reject fetches that are not for the metadata log"
+        )
         requested = request.topics[0].partitions[0]
         error = self._fetch_error(requested)
         if error:

@@ -94,7 +94,10 @@ class VoterChanges:
         if refusal[0]:
             quorum.effects.respond(token, _response(request, *refusal))
             return
-        assert endpoint is not None, "a request without the endpoint must be rejected"
+        assert endpoint is not None, (
+            "a request without an endpoint for the controller listener must already have been "
+            "rejected"
+        )
         self._pending = _PendingChange(
             token, request, quorum.now_ms + quorum.timeouts.request_timeout_ms
         )

@@ -158,7 +158,7 @@ class VoterSetHistory:
         for offset, kraft_version, voters in reversed(self._entries):
             if offset < end_offset:
                 return kraft_version, voters
-        raise AssertionError("the first entry has offset -1")
+        raise AssertionError("the voter set history must begin with an entry at offset -1")
 
     def may_still_be_voter(self, key: ReplicaKey, high_watermark: int) -> bool:
         """Return whether the replica is in the last committed voter set or in any later set.

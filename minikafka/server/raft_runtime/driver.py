@@ -228,7 +228,8 @@ class RaftDriver:
             return
         if committed:
             raise HistoryConflictError(
-                f"{evidence} (start empty nodes with this id, using --cluster-id)"
+                f"{evidence} (pass this node's cluster id with --cluster-id when you start a node "
+                "with empty directories)"
             )
         raise StorageError(f"{self._log.directory}: {evidence}.")
 

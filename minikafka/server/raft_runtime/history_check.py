@@ -175,7 +175,7 @@ class HistoryCheck:
                 continue
             if named.end_offset < committed.end_offset or named.epoch < committed.epoch:
                 raise HistoryConflictError(
-                    f"node {node_id} is leader without the records up to offset "
+                    f"node {node_id} became the leader without the records up to offset "
                     f"{committed.end_offset - 1} of epoch {committed.epoch}"
                 )
 
@@ -186,7 +186,7 @@ class HistoryCheck:
         ours, records = fetch.compared, data.records or b""
         assert ours is not None
         assert isinstance(records, (bytes, bytearray, memoryview)), (
-            "received data must be in memory"
+            "the data in a received response must be bytes, not a file region"
         )
         theirs = read_header(records) if len(records) >= HEADER_BYTES else None
         names_snapshot = data.snapshot_id is not None and data.snapshot_id.end_offset >= 0
@@ -202,8 +202,8 @@ class HistoryCheck:
             or (theirs is not None and theirs.partition_leader_epoch == ours.partition_leader_epoch)
         ):
             raise HistoryConflictError(
-                f"node {node_id} is leader without the batch at offset {ours.base_offset} of "
-                f"epoch {ours.partition_leader_epoch}"
+                f"node {node_id} became the leader without the batch that this node has at offset "
+                f"{ours.base_offset} in epoch {ours.partition_leader_epoch}"
             )
         self._checked_leader = node_id, fetch.epoch
         return fetch._replace(compared=None)
@@ -283,9 +283,9 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
         f"the quorum's metadata conflicts with this node's committed metadata: {evidence}. This "
         f"node has kept its own metadata (topics: {shown or 'none'}). Voters with "
         "empty disks have probably elected each other, after controller.quorum.voters was changed "
-        "or disks were replaced. Stop all nodes and empty the directories of those whose metadata "
-        "you do not want. Start the others, then only as many empty voters as a majority needs, "
-        "and the rest when there is a leader. Alternatively, restore the previous "
-        "controller.quorum.voters. See "
+        "or disks were replaced. Stop all nodes and empty the directories of the nodes "
+        "whose metadata you do not want. Start the nodes that still have metadata. Then start "
+        "only as many empty voters as a majority needs. Start the remaining nodes once the "
+        "quorum has a leader. Alternatively, restore the previous controller.quorum.voters. See "
         '"Metadata is never given up" in docs/durability.md.'
     )

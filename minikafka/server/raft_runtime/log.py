@@ -107,7 +107,7 @@ class RaftLog:
                 raise
             raise StorageError(
                 f"{error.path}: corrupt at byte {error.offset}: {error.reason}. The metadata is "
-                f"committed up to offset {committed - 1}, and no other voter has it. Restore "
+                f"committed up to offset {committed - 1}, and no other voter has a copy. Restore "
                 f"{directory} from a backup, or delete {COMMITTED_FILE} in it to discard all "
                 "changes from the corruption onward, including the topics that they created."
             ) from error
@@ -252,7 +252,11 @@ class RaftLog:
 
     def truncate(self, end_offset: int) -> None:
         """Truncate the log to `end_offset` to remove records that the leader does not have."""
-        _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
+        _LOG.info(
+            "truncating the metadata log from end offset %d to end offset %d",
+            self.log_end_offset,
+            end_offset,
+        )
         self.log.truncate_to(end_offset)
         assert self.log_end_offset == end_offset, "the log must be truncated at a batch boundary"
 
@@ -291,9 +295,15 @@ class RaftLog:
                 self._partial_snapshot.close()
             self._partial_snapshot = self._disk.open(path)
             self._partial_snapshot.truncate(0)
-        assert self._partial_snapshot is not None, "a snapshot must start at position 0"
-        assert self._partial_snapshot.path == path, "a chunk must belong to the current snapshot"
-        assert self._partial_snapshot.size == chunk.position, "chunks must arrive in order"
+        assert self._partial_snapshot is not None, (
+            "the first chunk of a fetched snapshot must be at position 0"
+        )
+        assert self._partial_snapshot.path == path, (
+            "a chunk must belong to the snapshot that is being fetched"
+        )
+        assert self._partial_snapshot.size == chunk.position, (
+            "the chunks of a snapshot must arrive in order"
+        )
         if chunk.data:
             self._partial_snapshot.append([chunk.data])
 

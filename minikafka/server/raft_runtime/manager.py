@@ -353,7 +353,9 @@ class RaftManager:
         elif isinstance(item, Elected):
             _LOG.info("became the quorum leader in epoch %d", item.epoch)
             self._replay.elected()
-            assert self._controller is not None, "only controllers vote"
+            assert self._controller is not None, (
+                "a node that is elected leader must have a controller"
+            )
             self._require_supported(self._controller.image)
             for elected in self._elected:
                 elected(item.epoch)

@@ -109,7 +109,7 @@ async def compact(
         for group in work.groups():
             await walk(work.rewrite(group))
             cleaned = work.cleaned
-            assert cleaned is not None, "rewriting a group must produce a segment"
+            assert cleaned is not None, "compacting a group of segments must produce a new segment"
             await cleaned.flush()
             work.require_unchanged(is_open())
             work.swap(group)

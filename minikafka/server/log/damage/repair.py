@@ -97,7 +97,7 @@ class LogRepair:
             if isinstance(part, Damage):
                 damage = part if damage is None else damage._replace(size=damage.size + part.size)
                 continue
-            assert part is not None, "only the part after the segment can be None"
+            assert part is not None, "`part` can be None only after the end of the segment"
             header = part.header
             if damage is not None:
                 yield self._loss(segment, damage, range(offset, header.base_offset), header)

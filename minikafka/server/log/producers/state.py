@@ -345,6 +345,6 @@ def _find_duplicate(
 def _out_of_order(entry: ProducerState, sequence: int) -> KafkaError:
     return KafkaError(
         ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
-        f"producer {entry.producer_id} epoch {entry.epoch}: sequence {sequence} came after"
-        f" {entry.last_sequence}",
+        f"producer {entry.producer_id} with epoch {entry.epoch} sent sequence number {sequence},"
+        f" but its last sequence number was {entry.last_sequence}",
     )

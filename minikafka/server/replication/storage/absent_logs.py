@@ -92,8 +92,9 @@ class AbsentLogs:
         if offline:
             _LOG.error(
                 "the logs of %d partitions are in none of the log directories, and they stay "
-                "offline: %s%s. Is a disk not mounted, or missing in log.dirs? If the data is "
-                "permanently lost, an unclean election brings the partitions back without it.",
+                "offline: %s%s. Is a disk not mounted, or is it missing from log.dirs? If the "
+                "data is permanently lost, an unclean leader election brings the partitions back "
+                "online without that data.",
                 len(offline),
                 ", ".join(f"{topic}-{index}" for topic, index in offline[:_SHOWN_COUNT]),
                 ", …" if len(offline) > _SHOWN_COUNT else "",

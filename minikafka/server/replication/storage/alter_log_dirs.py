@@ -160,7 +160,7 @@ class ReplicaAlterLogDirsManager:
             self.cancel(*key)
         if key in directory.logs:
             return
-        assert self._scope is not None, "started"
+        assert self._scope is not None, "`start` must be called before a replica is moved"
         log = create_future_log(
             directory,
             partition.log,
