@@ -49,7 +49,11 @@ _LOG = logging.getLogger("minikafka.quorum")
 
 PART_SUFFIX = ".part"
 MIN_FREE_BYTES = 64 << 10
-"""The space that must remain free after an append. A batch that Raft accepts must be written."""
+"""The disk space that must remain free after an append to the metadata log.
+
+The space is checked in advance, because a batch that the Raft state machine has accepted must be
+written.
+"""
 
 
 class RaftLog:
@@ -103,7 +107,7 @@ class RaftLog:
                 raise
             raise StorageError(
                 f"{error.path}: corrupt at byte {error.offset}: {error.reason}. The metadata is "
-                f"committed up to offset {committed - 1}, and no other voter has it. Restore "
+                f"committed up to offset {committed - 1}, and no other voter has a copy. Restore "
                 f"{directory} from a backup, or delete {COMMITTED_FILE} in it to discard all "
                 "changes from the corruption onward, including the topics that they created."
             ) from error
@@ -125,7 +129,10 @@ class RaftLog:
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, text)
 
     def _continue_from_snapshot(self, end_offset: int, epoch: int) -> None:
-        """Restart the log at the end of a snapshot if the log is shorter or has only older epochs.
+        """Restart the log at the end offset of a snapshot if the log is behind that snapshot.
+
+        The log is behind if it ends before the snapshot does, or if all of its epochs are older
+        than the snapshot's epoch.
 
         A snapshot contains only committed records, so such a log is either incomplete or holds
         records that were never committed.
@@ -245,12 +252,19 @@ class RaftLog:
 
     def truncate(self, end_offset: int) -> None:
         """Truncate the log to `end_offset` to remove records that the leader does not have."""
-        _LOG.info("truncating the metadata log from %d to %d", self.log_end_offset, end_offset)
+        _LOG.info(
+            "truncating the metadata log from end offset %d to end offset %d",
+            self.log_end_offset,
+            end_offset,
+        )
         self.log.truncate_to(end_offset)
         assert self.log_end_offset == end_offset, "the log must be truncated at a batch boundary"
 
     async def flush(self) -> int:
-        """Flush the log and return the flushed end offset. A concurrent truncation restarts it."""
+        """Flush the log, and return the offset up to which it is on disk.
+
+        If the log is truncated during the flush, the flush is repeated.
+        """
         return await self.log.flush()
 
     def close(self, *, clean: bool = True) -> list[str]:
@@ -281,9 +295,15 @@ class RaftLog:
                 self._partial_snapshot.close()
             self._partial_snapshot = self._disk.open(path)
             self._partial_snapshot.truncate(0)
-        assert self._partial_snapshot is not None, "a snapshot must start at position 0"
-        assert self._partial_snapshot.path == path, "a chunk must belong to the current snapshot"
-        assert self._partial_snapshot.size == chunk.position, "chunks must arrive in order"
+        assert self._partial_snapshot is not None, (
+            "the first chunk of a fetched snapshot must be at position 0"
+        )
+        assert self._partial_snapshot.path == path, (
+            "a chunk must belong to the snapshot that is being fetched"
+        )
+        assert self._partial_snapshot.size == chunk.position, (
+            "the chunks of a snapshot must arrive in order"
+        )
         if chunk.data:
             self._partial_snapshot.append([chunk.data])
 
@@ -313,7 +333,10 @@ class RaftLog:
     def read_snapshot(
         self, end_offset: int, epoch: int, position: int, max_bytes: int
     ) -> tuple[int, bytes] | None:
-        """Return a snapshot's total size and its bytes from `position`, or None if missing."""
+        """Return the total size of a snapshot and its bytes from `position` on.
+
+        Return None if the snapshot does not exist.
+        """
         try:
             file = self._disk.open(self.snapshot_path(end_offset, epoch), create=False)
             try:

@@ -97,7 +97,7 @@ class LogRepair:
             if isinstance(part, Damage):
                 damage = part if damage is None else damage._replace(size=damage.size + part.size)
                 continue
-            assert part is not None, "only the part after the segment can be None"
+            assert part is not None, "`part` can be None only after the end of the segment"
             header = part.header
             if damage is not None:
                 yield self._loss(segment, damage, range(offset, header.base_offset), header)
@@ -117,9 +117,11 @@ class LogRepair:
         offset: int,
         end_offset: int | None,
     ) -> WholeBatch | Damage:
-        """Return the batch, or a `Damage` if its offset or leader epoch contradicts its neighbors.
+        """Return the batch if its offset and leader epoch are consistent with the neighboring
+        batches.
 
-        The CRC does not cover these two fields, so they need a separate check.
+        Otherwise, return a `Damage`. The CRC does not cover these two fields, so they need a
+        separate check.
         """
         header, epoch = batch.header, batch.header.partition_leader_epoch
         is_misplaced = header.base_offset < offset or header.next_offset > (end_offset or 2**63)

@@ -35,7 +35,10 @@ _SHOWN_COUNT = 5
 
 
 class AbsentLogs:
-    """The missing logs of one broker. `online` returns the online log directories by their ids."""
+    """The logs that one broker should have but cannot find.
+
+    `online` is a function that returns the online log directories by their ids.
+    """
 
     def __init__(
         self, node_id: int, online: Callable[[], dict[UUID, LogDirectory]], log_dirs_count: int
@@ -89,8 +92,9 @@ class AbsentLogs:
         if offline:
             _LOG.error(
                 "the logs of %d partitions are in none of the log directories, and they stay "
-                "offline: %s%s. Is a disk not mounted, or missing in log.dirs? If the data is "
-                "permanently lost, an unclean election brings the partitions back without it.",
+                "offline: %s%s. Is a disk not mounted, or is it missing from log.dirs? If the "
+                "data is permanently lost, an unclean leader election brings the partitions back "
+                "online without that data.",
                 len(offline),
                 ", ".join(f"{topic}-{index}" for topic, index in offline[:_SHOWN_COUNT]),
                 ", …" if len(offline) > _SHOWN_COUNT else "",
