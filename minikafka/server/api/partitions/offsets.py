@@ -285,7 +285,7 @@ def offset_for_leader_epoch(
 def _end_of_epoch(
     context: RequestContext, topic: str, wanted: OffsetForLeaderPartition
 ) -> EpochEndOffset:
-    """Return the end offset of one epoch. Both epoch and offset are -1 if the epoch is unknown.
+    """Return the end offset of one leader epoch. See `PartitionLog.end_offset_for_epoch`.
 
     Raises TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
     FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
