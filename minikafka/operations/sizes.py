@@ -37,7 +37,7 @@ async def log_dirs(
     fenced = {broker.node_id for broker in brokers if broker.is_fenced}
     wanted = [broker.node_id for broker in brokers] if broker_ids is None else list(broker_ids)
     for broker_id in sorted(fenced.intersection(wanted)):
-        survey.record_gap(f"broker {broker_id}", "is down")
+        survey.record_gap(f"broker {broker_id}", "not running")
     return await survey.each_broker(
         [broker_id for broker_id in wanted if broker_id not in fenced],
         lambda broker_id, ms: survey.admin.describe_log_dirs(broker_id, timeout_ms=ms),

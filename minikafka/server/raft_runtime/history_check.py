@@ -283,9 +283,10 @@ def explain_conflict(evidence: str, image: MetadataImage) -> str:
         f"the quorum's metadata conflicts with this node's committed metadata: {evidence}. This "
         f"node has kept its own metadata (topics: {shown or 'none'}). Voters with "
         "empty disks have probably elected each other, after controller.quorum.voters was changed "
-        "or disks were replaced. Stop all nodes and empty the directories of the nodes "
-        "whose metadata you do not want. Start the nodes that still have metadata. Then start "
-        "only as many empty voters as a majority needs. Start the remaining nodes once the "
-        "quorum has a leader. Alternatively, restore the previous controller.quorum.voters. See "
-        '"Metadata is never given up" in docs/durability.md.'
+        "or disks were replaced. Stop all nodes. If you changed controller.quorum.voters, restore "
+        "its previous value. Otherwise, empty the directories of the nodes whose metadata you do "
+        "not want, and start the other nodes with only as many empty voters as a majority needs. "
+        "Start those empty voters as controllers only, because an empty broker that becomes "
+        "leader again makes the other replicas delete their records. The steps are in "
+        "docs/durability.md#recovering-the-metadata."
     )

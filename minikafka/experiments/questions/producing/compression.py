@@ -93,8 +93,8 @@ def explain(codecs: Table) -> Answer:
             raises throughput only if the network or the disk is the bottleneck, which is rare on a
             single machine.
 
-            minikafka validates each record of an uncompressed batch, but only the checksum and
-            header of a compressed batch. Apache Kafka validates the records of both, so expect
+            minikafka validates each record of an uncompressed batch, but normally only the checksum
+            and header of a compressed batch. Apache Kafka validates the records of both, so expect
             compressed batches to cost more broker CPU on Apache Kafka.""",
         charts=[
             Bars("Compression ratio by kind of data", at_producer, "data", "ratio", "codec"),
