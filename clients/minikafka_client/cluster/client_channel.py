@@ -1,6 +1,7 @@
-"""The SDK's channel, which adds metrics, stall detection, throttling and an idle timeout.
+"""The SDK's connection to a broker, with metrics, quota throttling and an idle timeout.
 
-TCP keepalive and the idle timeout guard against gateways that silently drop idle connections.
+The connection also detects overdue responses. TCP keepalive and the idle timeout guard against
+gateways that silently drop idle connections.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _LONG_POLLS: Final = frozenset(
 
 
 class Traffic:
-    """The request and byte metrics that all channels of one client share."""
+    """The request and byte metrics that all broker connections of one client share."""
 
     def __init__(self, metrics: Metrics) -> None:
         self.requests = metrics.counter("request-total")
@@ -50,7 +51,6 @@ _TIMER_SLACK_S: Final = 0.002
 
 
 def _enable_keepalive(transport: asyncio.BaseTransport) -> None:
-    """Enable TCP keepalive probes on the transport's socket."""
     # A connection that was just reset may have no socket, or a socket that rejects options.
     if transport.is_closing() or not (sock := transport.get_extra_info("socket")):
         return
@@ -74,7 +74,10 @@ class IdleTimer:
         self._timer: asyncio.TimerHandle | None = None
 
     def watch(self, max_idle_s: float, on_idle: Callable[[], object]) -> None:
-        """Call `on_idle` each time `max_idle_s` passes without any use, until `stop` is called."""
+        """Call `on_idle` each time the connection has been unused for `max_idle_s` seconds.
+
+        The calls continue until the timer is stopped.
+        """
         now = self._loop.time()
         is_idle = now + _TIMER_SLACK_S >= self.used_at + max_idle_s and self._timer is not None
         due = (now if is_idle else self.used_at) + max(max_idle_s, _TIMER_SLACK_S)
@@ -117,14 +120,15 @@ class Throttle:
         return added_s
 
     def end(self) -> None:
-        """Stop throttling and wake the waiting callers."""
+        """End the quota throttling of the connection, and wake the tasks that are waiting to
+        send.
+        """
         if self._timer is not None:
             self._timer.cancel()
         self.until = 0.0
         self._ended.set()
 
     async def wait(self) -> None:
-        """Wait until the connection is no longer throttled."""
         while self.until:
             await self._ended.wait()
 
@@ -155,11 +159,11 @@ class ClientChannel(SaslChannel):
         return all(request.api_key in _LOOKUPS for request in self._in_flight)
 
     def configure_idle_handling(self, max_idle_s: float, *, keepalive: bool) -> None:
-        """Enable TCP keepalive if requested, and close the channel after `max_idle_s` without
-        traffic.
+        """Enable TCP keepalive if requested, and close the connection after `max_idle_s` idle
+        seconds.
 
-        An idle close does not call `on_close`. If `max_idle_s` is not positive, the channel stays
-        open.
+        A connection with requests in flight is not idle. Closing an idle connection does not invoke
+        the `on_close` callback. If `max_idle_s` is not positive, the connection stays open.
         """
 
         def close_if_unused() -> None:

@@ -134,7 +134,7 @@ class Cluster:
             raise NotConnected(f"{error}{hint if needs_hint else ''}") from error
 
     async def channel(self, node_id: int | None, timeout_s: float) -> ClientChannel:
-        """Return an open channel to broker `node_id`, or to any broker if None.
+        """Return an open connection to broker `node_id`, or to any broker if `node_id` is None.
 
         Raise NotConnected if connecting fails, and Timeout if it takes longer than `timeout_s`.
         """
@@ -147,13 +147,19 @@ class Cluster:
             raise Timeout(self.explain("timed out while connecting to a broker")) from None
 
     def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
-        """Start connecting to a broker and return the task, which concurrent callers share."""
+        """Start connecting to a broker in a background task, and return that task.
+
+        If a connection attempt to the broker is already in progress, return its task instead.
+        """
         return self._connections.open_soon(node_id)
 
     # --- deadlines and retries
 
     def deadline(self, timeout_s: float | None = None) -> float:
-        """Return the loop time that is `timeout_s` from now. The default is `api_timeout_ms`."""
+        """Return the event loop time that is `timeout_s` seconds from now.
+
+        If `timeout_s` is None, the client's `api_timeout_ms` setting is used.
+        """
         return self._loop.time() + (self.config.api_timeout_s if timeout_s is None else timeout_s)
 
     def remaining(self, deadline: float) -> float:
@@ -247,7 +253,7 @@ class Cluster:
         await self.retry(attempt, deadline)
 
     async def topic(self, name: str, deadline: float, *, create: bool = True) -> TopicInfo:
-        """Fetch a topic's metadata, retrying until the topic has partitions.
+        """Fetch a topic's metadata, retrying until the topic exists and has partitions.
 
         Raise BrokerError for an error that is not retriable, and Timeout at the deadline.
         """

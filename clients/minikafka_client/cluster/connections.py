@@ -29,7 +29,9 @@ COORDINATOR: Final = -1_000
 connection to broker `node_id`, which is used for requests to a coordinator.
 """
 _ANY: Final = -1
-"""The key of a connection to an arbitrary broker, which can be opened without metadata."""
+"""The key under which the client stores its connection to an arbitrary broker. That connection can
+be opened before any metadata is known.
+"""
 _HEAD_START_S: Final = 0.5
 """How long the client waits for a connection to one address before it also tries the next
 address.
@@ -37,10 +39,10 @@ address.
 
 
 class Connections:
-    """A client's open channels and its connection attempts in progress.
+    """A client's open broker connections and its connection attempts in progress.
 
-    The metadata updater keeps `nodes` current. `on_lost` is called when a connection closes, and
-    `on_unreachable` when a connection to a broker cannot be opened.
+    `nodes` maps the broker ids to the brokers of the latest metadata. The callback `on_lost` is
+    called when a connection closes, and `on_unreachable` when a broker cannot be reached.
     """
 
     on_lost: Callable[[], None]
@@ -71,23 +73,24 @@ class Connections:
         )
 
     def connected(self, node_id: int) -> ClientChannel | None:
-        """Return the open channel to a broker, or None if there is none."""
         channel = self._channels.get(node_id)
         return channel if channel is not None and channel.closed is None else None
 
     async def channel(self, node_id: int | None) -> ClientChannel:
-        """Return an open channel to broker `node_id`, or to any broker if None.
+        """Return an open connection to broker `node_id`, or to any broker if `node_id` is None.
 
-        Raise NotConnected or AuthenticationError if a new connection is needed and fails.
+        Raise NotConnected or AuthenticationError if a new connection is needed and cannot be
+        opened.
         """
         if node_id is None:
             return self._least_loaded() or await shared_result(self.open_soon(_ANY))
         return self.connected(node_id) or await shared_result(self.open_soon(node_id))
 
     def open_soon(self, node_id: int) -> asyncio.Task[ClientChannel]:
-        """Start connecting to a broker and return the task, which concurrent callers share.
+        """Start connecting to a broker in a background task, and return that task.
 
-        Raise Closed if the client is closed.
+        If a connection attempt to the broker is already in progress, return its task instead.
+        Otherwise, raise Closed if the client is closed.
         """
         task = self._opening.get(node_id)
         if task is None or task.done():
@@ -106,7 +109,7 @@ class Connections:
         ]
 
     def drop_outdated(self) -> None:
-        """Close the channels to brokers that have left the cluster or changed their address."""
+        """Close the connections to brokers that have left the cluster or changed their address."""
         for key, channel in list(self._channels.items()):
             node = self._nodes.get(_node_id(key))
             if key != _ANY and (node is None or (node.host, node.port) != channel.address):
@@ -114,14 +117,13 @@ class Connections:
                 channel.close("the broker has left the cluster or changed its address")
 
     def rebootstrap(self) -> None:
-        """Close all channels and rotate the bootstrap addresses, so that the next one is tried
-        first.
+        """Close all broker connections, and move the first bootstrap address to the end of the
+        list.
         """
         self._bootstrap.append(self._bootstrap.pop(0))
         self._close_channels()
 
     def close(self) -> None:
-        """Close all channels, without waiting for responses."""
         self.reachability.close()
         self._close_channels()
 
@@ -139,11 +141,11 @@ class Connections:
         return sorted(usable, key=lambda channel: (channel.throttle.until, channel.in_flight))
 
     def _least_loaded(self) -> ClientChannel | None:
-        """Return a channel for a request that any broker can serve, or None if none is suitable.
+        """Return a connection for a request that any broker can serve, or None if none is suitable.
 
-        An idle channel is preferred. The second choice is the extra channel that the client opens
-        for such requests. A broker responds in order, so the request should not queue behind a
-        Fetch or Produce request.
+        An idle, unthrottled connection is preferred. The second choice is the extra connection that
+        the client opens for such requests. A broker responds in order, so the request should not
+        queue behind a Fetch or Produce request.
         """
         usable = self._by_load()
         if usable and not (usable[0].in_flight or usable[0].throttle.until):
@@ -188,10 +190,11 @@ class Connections:
         return winner.result()
 
     async def _race(self, address: Address, winner: asyncio.Future[ClientChannel]) -> None:
-        """Connect to one of several addresses that are tried concurrently.
+        """Connect to one of several broker addresses that the client is trying concurrently.
 
-        The channel is kept if it is the first to open. Slower attempts are not cancelled, so that
-        the log reports accurately whether their addresses are reachable.
+        If this connection is the first to open, it becomes the result of the future `winner`.
+        Otherwise it is closed. Slower attempts are not cancelled, so that the log reports
+        accurately whether their addresses are reachable.
         """
         channel = await self._dial(address)
         if winner.done():
@@ -221,9 +224,12 @@ class Connections:
         return channel
 
     def _stalled(self, label: str, channel: ClientChannel) -> None:
-        """Probe a broker whose response is overdue, and refresh the metadata if the broker is down.
+        """Check with a new connection whether a broker whose response is overdue is still
+        reachable.
 
-        The client thus finds the new partition leaders without waiting for the request timeout.
+        If the broker is known to be down and the cluster has other brokers, refresh the metadata,
+        so that the client finds the new partition leaders without waiting for the request timeout.
+        In that case, also close the stalled connection if other brokers can serve all its requests.
         """
         self._dialer.probe_soon(channel.address, label)
         if self.reachability.is_down(channel.address) and len(self._nodes) > 1:

@@ -32,7 +32,9 @@ tries the next, provided that twice this time remains. It is long enough for a T
 
 
 class Dialer:
-    """Opens and re-authenticates a client's connections, and reports outcomes to `reachability`."""
+    """Opens and re-authenticates a client's connections, and records which brokers are
+    reachable.
+    """
 
     def __init__(
         self, config: ClientConfig, lifetime: Lifetime, reachability: Reachability, metrics: Metrics
@@ -50,7 +52,7 @@ class Dialer:
         self._renewed = metrics.counter("successful-reauthentication-total")
 
     async def dial(self, address: Address, label: str) -> ClientChannel:
-        """Connect, authenticate, and return a channel that is ready for requests.
+        """Connect to a broker, authenticate if SASL is configured, and return the connection.
 
         `label` identifies the address in messages. Raise NotConnected or AuthenticationError on
         failure.
@@ -70,7 +72,10 @@ class Dialer:
         return channel
 
     async def _connect(self, address: Address) -> ClientChannel:
-        """Try the host's IP addresses in sequence, dividing the timeout among them (KIP-302)."""
+        """Connect to a broker by trying each IP address of its host name in turn (KIP-302).
+
+        The connect timeout is divided among the IP addresses.
+        """
         config, tls, now = self._config, self._config.security.tls, asyncio.get_running_loop().time
         new_channel = partial(ClientChannel, address, config.client_id, self._traffic)
         deadline = now() + config.connect_timeout_s
@@ -122,8 +127,8 @@ class Dialer:
     def probe_soon(self, address: Address, label: str) -> None:
         """Check in the background whether a broker responds on a new connection.
 
-        A frozen or unreachable broker does not close its connections, so only a probe can
-        distinguish it from a slow request.
+        A frozen or unreachable broker does not close its connections, so only this check can
+        distinguish it from a slow request. Each address is checked at most once every ten seconds.
         """
         if address not in self._probed and not self._lifetime.closed:
             self._probed.add(address)

@@ -35,10 +35,10 @@ class Lifetime:
 def spawn_essential(
     scope: Scope, on_cancelled: Callable[[str], None], work: Coroutine[Any, Any, None], name: str
 ) -> asyncio.Task[None]:
-    """Start a task that the client cannot work without.
+    """Start a background task that the client cannot work without.
 
-    If the task is cancelled, `on_cancelled` is called with its name. The client can then fail
-    instead of hanging when the application cancels all tasks.
+    If the task is cancelled, `on_cancelled` is called with the task's name. The client can then
+    fail instead of hanging when the application cancels all tasks.
     """
 
     def on_done(task: asyncio.Task[None]) -> None:
@@ -65,9 +65,10 @@ def check_loop(loop: asyncio.AbstractEventLoop) -> None:
 
 
 async def shared_result(task: asyncio.Task[T]) -> T:
-    """Await a shared task without cancelling it if the caller is cancelled.
+    """Wait for a task that several callers share, and return its result.
 
-    Raise the task's exception, or Closed if the task itself was cancelled.
+    Cancelling one caller does not cancel the task. Raise the task's exception, or Closed if the
+    task itself was cancelled.
     """
     await asyncio.wait([task])
     if task.cancelled():

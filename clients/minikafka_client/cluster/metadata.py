@@ -104,7 +104,6 @@ class Metadata:
         self._deleted: dict[str, TopicInfo] = {}
 
     def partition(self, topic: str, partition: int) -> PartitionInfo | None:
-        """Return the metadata of a partition, or None if the partition is unknown."""
         info = self.topics.get(topic)
         return None if info is None else info.partitions.get(partition)
 
@@ -126,11 +125,12 @@ class Metadata:
         return f"{topic}-{leaderless[0]}{others}: LEADER_NOT_AVAILABLE"
 
     def note_leader_epoch(self, topic: str, partition: int, epoch: int) -> None:
-        """Note the leader epoch of a fetched record or a committed offset.
+        """Record a partition's leader epoch as seen in a fetched batch or a committed offset.
 
         If this epoch is newer than the cached one, the cached leader is stale and may lack records
         that its successor has. The leader is then treated as unknown until newer metadata arrives.
-        Nothing changes if the cached metadata has no epochs.
+        Nothing changes if the cached metadata has no epochs, or if all brokers have already failed
+        to confirm this epoch.
         """
         known = self.partition(topic, partition)
         if known is None:
@@ -167,8 +167,10 @@ class Metadata:
     def deny_epochs(self, answered: Iterable[int], asked_at: float) -> list[tuple[str, int]]:
         """Drop the cached leader epochs that are newer than any broker has reported.
 
-        Return the affected partitions, which take their leader from the next Metadata response.
-        Nothing is dropped unless every broker is in `answered`.
+        `answered` holds the ids of the brokers that responded to Metadata requests sent at time
+        `asked_at`. Nothing is dropped unless all brokers responded, and an epoch is kept until it
+        has had time to reach the partition's replicas. Return the affected partitions, which take
+        their leader from the next Metadata response.
         """
         responders = set(answered)
         if not responders >= self.nodes.keys():

@@ -32,7 +32,7 @@ class _Outage:
 
 
 class Reachability:
-    """Logs one warning when an address stays unreachable, and a message when it recovers."""
+    """Logs one warning when a broker address stays unreachable, and a message when it recovers."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -47,12 +47,13 @@ class Reachability:
         self._outages[address].tried_at = self._loop.time()
 
     def failed(self, address: Address, reason: str) -> None:
-        """Record why a connection attempt failed."""
         if address in self._outages:
             self._outages[address].reason = reason
 
     def reached(self, address: Address) -> None:
-        """Record that the address has responded, which ends its outage."""
+        """Record that a broker address has responded, so that it no longer counts as
+        unreachable.
+        """
         outage = self._outages.pop(address, None)
         if outage is None:
             return
@@ -62,17 +63,21 @@ class Reachability:
             outage.timer.cancel()
 
     def is_down(self, address: Address) -> bool:
-        """Return whether the address has been logged as unreachable and has not recovered."""
+        """Return whether a broker address has been logged as unreachable and has not responded
+        since.
+        """
         outage = self._outages.get(address)
         return outage is not None and outage.timer is None
 
     def reasons(self) -> list[str]:
-        """Return a `label: reason` message for each address that has not been reached."""
+        """Return a message for each recently tried broker address that has not been reached.
+
+        Each message names the address and the reason for the failure.
+        """
         self._forget_old()
         return [f"{outage.label}: {outage.reason}" for outage in self._outages.values()]
 
     def close(self) -> None:
-        """Cancel the scheduled warnings about unreachable addresses."""
         for outage in self._outages.values():
             if outage.timer is not None:
                 outage.timer.cancel()

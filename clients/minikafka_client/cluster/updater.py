@@ -80,8 +80,10 @@ class MetadataUpdater:
         connections.on_lost = self._connection_lost
 
     async def fetch(self, topics: Topics, deadline: float, *, create: bool) -> None:
-        """Send one Metadata request, or join an identical one in flight. Raise ClientError on
-        failure.
+        """Fetch metadata from any broker and update the cache. Raise ClientError on failure.
+
+        If an identical Metadata request is already in flight, wait for it instead of sending
+        another.
         """
         key = (topics, create)
         task = self._requests.get(key)
@@ -91,7 +93,9 @@ class MetadataUpdater:
         await shared_result(task)
 
     def watch(self, watcher: Watcher) -> None:
-        """Add a watcher and keep the metadata of its topics up to date."""
+        """Register a subscriber to metadata changes, and keep the metadata of its topics up to
+        date.
+        """
         self._watchers.append(watcher)
         self._ensure_running(self._keep_fresh)
         if self._watched() is None or self._has_problems():
@@ -172,7 +176,11 @@ class MetadataUpdater:
         return frozenset(names)
 
     def _has_problems(self) -> bool:
-        """Return whether a watched topic is not fully usable, and log each lasting problem once."""
+        """Return whether any topic that the client watches is missing, has an error or lacks a
+        leader.
+
+        A problem that lasts for more than a second is logged once.
+        """
         now = self._loop.time()
         watched = sorted(self._watched() or ())
         earlier, self._warn_at = self._warn_at, {}
@@ -233,7 +241,6 @@ class MetadataUpdater:
                 await self._try_fetch_from(None, topics)
 
     async def _try_fetch_from(self, node_id: int | None, topics: Topics) -> bool:
-        """Fetch metadata from one broker and return whether that succeeded."""
         try:
             deadline = self._loop.time() + self._config.request_timeout_s
             await self._fetch_from(node_id, topics, deadline)

@@ -36,8 +36,8 @@ The coordinator may learn of a new topic slightly later than the leaders of its 
 class PendingOffset(NamedTuple):
     """An offset that is waiting to be committed.
 
-    It also records the partition's `version` (its seek count) and topic id at the time when the
-    offset was chosen.
+    The object also stores the partition's topic id and its `version`, which counts the seeks in the
+    partition, as they were when the offset was chosen.
     """
 
     offset: int
@@ -48,7 +48,6 @@ class PendingOffset(NamedTuple):
 
     @classmethod
     def of(cls, offset: int, state: PartitionState | None, explicit: bool = False) -> PendingOffset:
-        """Create a pending offset that records the partition's current seek count and topic id."""
         if state is None:
             return cls(offset, None, 0, None, explicit)
         return cls(offset, state, state.version, state.topic_id, explicit)
@@ -58,7 +57,10 @@ PendingOffsets = dict[TopicPartition, PendingOffset]
 
 
 class OffsetCommitter:
-    """Chooses the offsets to commit synchronously, and then sends one commit request at a time."""
+    """Commits a consumer's offsets, with one OffsetCommit request in flight at a time.
+
+    The offsets are chosen when a commit is requested, not when the request is sent.
+    """
 
     def __init__(
         self,
@@ -86,9 +88,9 @@ class OffsetCommitter:
     # --- choosing offsets
 
     def explicit(self, offsets: Mapping[TopicPartition, object]) -> PendingOffsets:
-        """Validate the offsets that the application has passed to commit.
+        """Validate the offsets that the application passed to `Consumer.commit`, and return them.
 
-        Raise ConfigError if an offset is invalid.
+        Raise ConfigError if a partition or an offset is malformed.
         """
         pending = {}
         for key, offset in offsets.items():
@@ -102,8 +104,8 @@ class OffsetCommitter:
     def finished(self, committer: Task | None) -> PendingOffsets:
         """Return, for each assigned partition, the offset below which all records are processed.
 
-        `committer` is the task that is committing. The records that this task is processing count
-        as processed.
+        `committer` is the asyncio task that is committing. The records that this task is processing
+        count as processed. Partitions whose position is still unknown are omitted.
         """
         leases = self._subscriptions.leases
         own = leases.of(committer)
@@ -125,7 +127,10 @@ class OffsetCommitter:
         }
 
     def _progress(self, states: Iterable[PartitionState]) -> PendingOffsets:
-        """Return the offsets that auto commit should store for these partitions."""
+        """Return the offsets that auto commit should store for the given partitions.
+
+        A partition is omitted if it has no new offset to store.
+        """
         pending = {}
         for state in states:
             offset = self._subscriptions.leases.finished_offset(state)
@@ -140,7 +145,11 @@ class OffsetCommitter:
         return pending
 
     def release(self, state: PartitionState) -> None:
-        """Save the state of a partition that is being unassigned, for use in later commits."""
+        """Record that the consumer is about to give up a partition.
+
+        A group member remembers the partition in order to reject later commits for it. Any other
+        consumer saves the partition's offset for the next auto commit, if auto commit is on.
+        """
         if self._is_member:
             self._once_owned.add(state.topic_partition)
             if state.has_unsent_input:
@@ -188,7 +197,7 @@ class OffsetCommitter:
     # --- committing
 
     async def run(self) -> None:
-        """Commit periodically for as long as auto commit is on."""
+        """Commit the consumer's offsets periodically for as long as auto commit is on."""
         while self._interval_ms is not None:
             await asyncio.sleep(self._interval_ms / 1000)
             await self.auto_commit(self._cluster.deadline(self._cluster.config.request_timeout_s))
@@ -215,10 +224,10 @@ class OffsetCommitter:
                 self._unassigned = {}
 
     async def commit(self, pending: PendingOffsets, deadline: float) -> None:
-        """Commit as many of the offsets as possible, and then raise BrokerError if any was
-        rejected.
+        """Commit as many of the given offsets as possible, retrying after transient errors.
 
-        Raise Timeout at the deadline.
+        Afterwards, raise BrokerError if any offset was rejected. Raise Timeout if `deadline`
+        passes.
         """
         if not pending:
             return
@@ -273,9 +282,10 @@ class OffsetCommitter:
     async def _attempt(
         self, pending: PendingOffsets, deadline: float
     ) -> Mapping[TopicPartition, ClientError]:
-        """Send one OffsetCommit request and return its errors.
+        """Send one OffsetCommit request for the offsets in `pending`, and return the errors by
+        partition.
 
-        The offsets that the coordinator has stored are removed from `pending`.
+        The offsets that the group coordinator has stored are removed from `pending`.
         """
         if not pending:
             return {}
@@ -302,9 +312,13 @@ class OffsetCommitter:
     def _drop_revoked(
         self, pending: PendingOffsets, deleted: Container[TopicPartition]
     ) -> list[ClientError]:
-        """Remove the offsets of revoked partitions from `pending` and return the errors to raise.
+        """Remove the offsets of revoked partitions from `pending`, the offsets waiting to be
+        committed.
 
-        The broker would accept these offsets and overwrite the progress of the new owners.
+        The broker would accept these offsets and overwrite the progress of the partitions' new
+        owners. Return a list with one `ILLEGAL_GENERATION` error for the removed offsets, or an
+        empty list if there is nothing to report. Offsets that were already committed are not
+        reported, and neither are automatically chosen offsets of deleted topics.
         """
         revoked = self._once_owned.intersection(pending) - self._subscriptions.assigned.keys()
         refused = []
@@ -328,7 +342,7 @@ class OffsetCommitter:
     def _drop_deleted(self, dropped: PendingOffset, error: ClientError) -> list[ClientError]:
         """Discard an offset that cannot be committed because its topic was deleted.
 
-        If the application requested the commit explicitly, return a list that contains `error`.
+        If the application specified the offset explicitly, return a list that contains `error`.
         Otherwise, log a warning and return an empty list.
         """
         self._cluster.refresh_soon()

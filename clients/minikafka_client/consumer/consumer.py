@@ -55,7 +55,7 @@ class Consumer(Generic[K, V]):
             list. A mapping of options such as `{"bootstrap.servers": ...}` is accepted too.
         *topics: The topics to read, as names or collections of names.
         pattern: A regular expression. The consumer also reads every non-internal topic whose whole
-            name matches, including topics that are created later.
+            name matches, including topics that are created while it is running.
         start: Where to start in a partition without a committed offset. The default `"latest"`
             skips existing records, and `"earliest"` reads them.
         on_out_of_range: What to do if the log does not contain the position. `"earliest"` and
@@ -204,9 +204,9 @@ class Consumer(Generic[K, V]):
             await self._runtime.start()
 
     def stop(self) -> None:
-        """Make every `async for` loop exit after its current record. This method is thread-safe.
+        """Make every `async for` loop over this consumer exit after its current record.
 
-        The consumer stays in its group until `close` is called.
+        The consumer stays in its group until `close` is called. This method is thread-safe.
         """
         if self._runtime is not None:
             self._runtime.reader.stop()
@@ -231,7 +231,7 @@ class Consumer(Generic[K, V]):
     # --- records
 
     def __aiter__(self) -> AsyncIterator[ConsumerRecord[K, V]]:
-        """Iterate over the records until `stop` or `close` is called. See `records`."""
+        """Iterate over the consumed records until `stop` or `close` is called, like `records()`."""
         return self.records()
 
     def records(self, timeout_ms: float | None = None) -> AsyncIterator[ConsumerRecord[K, V]]:
@@ -259,7 +259,7 @@ class Consumer(Generic[K, V]):
     def batches(self, timeout_ms: float | None = None) -> AsyncIterator[FetchedBatch[K, V]]:
         """Iterate over batches of records, which costs less per record than `records`.
 
-        A batch is finished when the task that received it reads again.
+        A batch counts as processed when the task that received it reads from the consumer again.
 
         Args:
             timeout_ms: End the iteration when no batch has arrived for this long. By default it
@@ -587,7 +587,10 @@ class Consumer(Generic[K, V]):
 
     @property
     def failure(self) -> BaseException | None:
-        """The error that has permanently stopped the consumer, or None. Every read raises it."""
+        """The error that has permanently stopped the consumer, or None if there is no such error.
+
+        Once the error is set, every attempt to read records raises it.
+        """
         return None if self._runtime is None else self._runtime.errors.fatal
 
     @accepts_old_keyword("place", "topic_partition")

@@ -27,9 +27,10 @@ class ErrorQueue:
         self._wake_readers = wake_readers
 
     def report(self, what: str, error: BaseException) -> None:
-        """Log a recoverable error and queue it for the application, unless it is a repeat.
+        """Log a recoverable background error, and queue it to be raised by a later read of records.
 
-        `what` names the operation that failed.
+        `what` names the operation that failed. An error that is already queued is ignored. If the
+        queue is full, the error is only logged.
         """
         key = repr(error)
         if key in self._pending:
@@ -40,7 +41,7 @@ class ErrorQueue:
             self._wake_readers()
 
     def fail(self, what: str, error: BaseException) -> None:
-        """Log a fatal error of the operation `what` and stop the consumer."""
+        """Log a fatal error and stop the consumer. `what` names the operation that failed."""
         logger.error(
             "%s failed, the consumer has stopped: %s",
             what,
@@ -63,7 +64,11 @@ class ErrorQueue:
             self._wake_readers()
 
     def take(self) -> BaseException | None:
-        """Return the error that the next read must raise, or None."""
+        """Return the background error to raise when the application next reads records, or None.
+
+        Recoverable errors come first and are removed from the queue. A fatal error is never
+        removed.
+        """
         if self._pending:
             return self._pending.pop(next(iter(self._pending)))
         # Restore the original traceback, which would otherwise grow with every raise.
@@ -71,5 +76,4 @@ class ErrorQueue:
 
 
 def _traceback_to_log(error: BaseException) -> BaseException | None:
-    """Return the error if its traceback should be logged, or None for a ClientError."""
     return None if isinstance(error, ClientError) else error

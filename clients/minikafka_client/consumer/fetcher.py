@@ -37,8 +37,8 @@ logger = logging.getLogger(__name__)
 
 _BY_NAME: Final = 12
 _BY_TOPIC_ID: Final = 13
-"""From this version on, Fetch uses topic ids, so a broker rejects an offset that belongs to a
-deleted topic of the same name (KIP-516).
+"""The first Fetch version that uses topic ids. With topic ids, a broker rejects an offset that
+belongs to a deleted topic of the same name (KIP-516).
 """
 _DIVERGENCE_SINCE: Final = 12
 _RECHECK_INTERVAL_S: Final = 1.0
@@ -48,7 +48,11 @@ replaced, no response arrives that would notify the fetcher.
 
 
 class _RequestedPartition(NamedTuple):
-    """A partition's `version` (its seek count) and fetch offset when a Fetch request was sent."""
+    """A partition in a Fetch request, with its state at the time when the request was sent.
+
+    `offset` is the requested offset, and `version` is the number of seeks in the partition up to
+    then.
+    """
 
     state: PartitionState
     version: int
@@ -82,7 +86,9 @@ class Fetcher:
         self._bytes = cluster.metrics.counter("bytes-consumed-total")
 
     async def run(self, scope: Scope) -> None:
-        """Keep sending Fetch requests, each from a task in `scope`, until cancelled."""
+        """Keep sending Fetch requests until cancelled. Each request runs as a separate task in
+        `scope`.
+        """
         while True:
             now = self._now()
             by_node, wake_at = self._fetchable(now)
@@ -92,7 +98,11 @@ class Fetcher:
             await self._subscriptions.fetch_due.wait(max(wake_at - now, 0.001))
 
     def _fetchable(self, now: float) -> tuple[dict[int, list[PartitionState]], float]:
-        """Return the partitions to fetch, by broker id, and the time at which to check again."""
+        """Return the partitions that can be fetched now, grouped by broker id, and a wake-up time.
+
+        The wake-up time is the event loop time at which the fetcher should check the partitions
+        again.
+        """
         by_node: dict[int, list[PartitionState]] = {}
         wake_at = now + _RECHECK_INTERVAL_S
         for state in self._subscriptions.assigned.values():
@@ -112,10 +122,12 @@ class Fetcher:
     def _start_fetch(
         self, scope: Scope, node_id: int, states: list[PartitionState], now: float
     ) -> float:
-        """Send a Fetch request to one broker for the partitions that have few records buffered.
+        """Send a Fetch request to one broker for those of its partitions whose buffers are running
+        low.
 
         Return the time at which to check these partitions again. Nothing is sent while the broker
-        throttles the client.
+        throttles the client. If some of the buffers are still full, the request is delayed until
+        `fetch_max_wait_ms` after the broker's previous response.
         """
         channel = self._cluster.connected(node_id)
         if channel is not None and channel.throttle.until > now:
@@ -247,10 +259,12 @@ class Fetcher:
             self._subscriptions.enqueue(state)
 
     def _handle_offset_not_in_log(self, state: PartitionState, offset: int, reason: str) -> None:
-        """Handle a fetch offset that is not in the log.
+        """Handle a partition whose fetch offset is out of range or was truncated from the log.
 
-        Continue at `offset`, or according to the reset policy if `offset` is UNKNOWN. Without a
-        reset policy, store an OffsetOutOfRange error.
+        If records are still buffered, only back off, so that they are delivered first. Otherwise,
+        if `on_out_of_range` is `"error"`, store an OffsetOutOfRange error for the application. In
+        all other cases, seek to `offset`, or to the configured end of the log if `offset` is
+        UNKNOWN.
         """
         reset_to = self._settings.reset_to
         if state.records or state.batches:
@@ -267,7 +281,7 @@ class Fetcher:
             self._subscriptions.seek(state, offset)
 
     def _back_off(self, state: PartitionState, failure: str) -> None:
-        """Delay the partition's next fetch and request a metadata refresh."""
+        """Delay a partition's next fetch after a failure, and request a metadata refresh."""
         config = self._cluster.config
         delay_s = max(2 * state.retry_delay_s, config.retry_backoff_ms / 1000)
         state.retry_delay_s = min(delay_s, config.retry_backoff_max_ms / 1000)

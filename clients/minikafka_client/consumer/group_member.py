@@ -32,7 +32,9 @@ group or running the `on_assigned` hook.
 
 
 class GroupMember:
-    """Runs the heartbeat and rebalance tasks of one member until it leaves the group."""
+    """Runs the heartbeat and rebalance tasks of a consumer group member until it leaves the
+    group.
+    """
 
     def __init__(
         self,
@@ -56,11 +58,14 @@ class GroupMember:
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The topics whose metadata changes must be reported by calling `subscribe`."""
+        """The topics whose metadata matters to this group member.
+
+        The consumer must call `subscribe` whenever the metadata of one of these topics changes.
+        """
         return self._membership.watched_topics
 
     def subscribe(self, topics: list[str]) -> None:
-        """Update the membership after the subscribed topics or their metadata have changed."""
+        """Notify the group member that the subscribed topics or their metadata have changed."""
         self._topics = topics
         self._membership.subscribe(topics)
 
@@ -94,7 +99,10 @@ class GroupMember:
             self._begin(ClassicMembership)
 
     async def leave(self, deadline: float) -> BaseException | None:
-        """Revoke all partitions and leave the group. Return any exception of `on_revoked`."""
+        """Revoke all of the consumer's partitions and leave the group.
+
+        Return the exception that the application's `on_revoked` hook raised, or None.
+        """
         await self._end_reconciliation(deadline - self._cluster.deadline(0))
         error = await self.handover.give_up(list(self._subscriptions.assigned), deadline)
         await _cancel(self._heartbeats)

@@ -1,8 +1,9 @@
 """The steps that a group member takes when it gains or loses partitions.
 
-    assigned:  add, on_assigned, deliver
-    revoked:   stop delivering, wait for leases, on_revoked, auto commit, remove
-    lost:      remove, on_lost
+- Assigned partitions are added, `on_assigned` is called, and then their records are delivered.
+- Revoked partitions stop delivering records. The member waits for the records that are being
+  processed, calls `on_revoked`, auto-commits, and removes the partitions.
+- Lost partitions are removed, and then `on_lost` is called.
 
 Every step has a deadline, and a failed step does not prevent the next. The exception is
 `on_assigned`: if it fails permanently, the consumer fails and leaves its partitions to the other
@@ -40,9 +41,10 @@ STEP_SHARE: Final = 0.8
 
 
 class PartitionHandover:
-    """The consumer's RebalanceListener, which adds and removes partitions and calls the hooks.
+    """Adds and removes a consumer's partitions in a rebalance, and calls its rebalance hooks.
 
-    It tracks the partitions for which the `on_assigned` hook has succeeded.
+    The class implements RebalanceListener. It tracks the partitions for which the application's
+    `on_assigned` hook has succeeded.
     """
 
     def __init__(
@@ -56,7 +58,7 @@ class PartitionHandover:
     ) -> None:
         self.hooks = HookRunner()
         self.is_giving_up = False
-        """Whether the `revoked` method or the `lost` method is currently running."""
+        """Whether the consumer is currently handling revoked or lost partitions."""
         self._cluster = cluster
         self._subscriptions = subscriptions
         self._topics = topics
@@ -70,9 +72,11 @@ class PartitionHandover:
         self._revoke_latency = cluster.metrics.latency("partition-revoked-latency")
 
     async def assigned(self, partitions: list[TopicPartition]) -> None:
-        """Add partitions, run `on_assigned`, and then start delivering their records.
+        """Add newly assigned partitions, run the `on_assigned` hook, and start delivering their
+        records.
 
-        The hook is retried after a retriable ClientError. Any other exception is raised.
+        The hook is retried after a retriable ClientError. Any other exception is raised, unless the
+        member lost the partitions while the hook was running.
         """
         began, backoff = self._cluster.deadline(0), self._cluster.backoff()
         self._rebalances.value += 1
@@ -113,8 +117,9 @@ class PartitionHandover:
     async def give_up(
         self, partitions: list[TopicPartition], deadline: float
     ) -> BaseException | None:
-        """Call `on_revoked`, commit, and remove the partitions. Return the hook's exception, if
-        any.
+        """Call the application's `on_revoked` hook, auto-commit, and unassign the given partitions.
+
+        Return the hook's exception, or None.
         """
         owned = [state.topic_partition for state in self._states(partitions)]
         self._log(logging.INFO, "revoked", owned)
@@ -128,12 +133,18 @@ class PartitionHandover:
         return error
 
     def fenced(self) -> None:
-        """Remove all partitions without committing, because other members may already own them."""
+        """Unassign all partitions without committing, because other members may already own
+        them.
+        """
         self._log(logging.WARNING, "lost", self._subscriptions.assigned)
         self._remove(list(self._subscriptions.assigned.values()))
 
     async def lost(self, deadline: float | None = None) -> None:
-        """Call `on_lost`, or else `on_revoked`, for the partitions that `fenced` has removed."""
+        """Call the application's `on_lost` hook for the partitions that the member lost when
+        fenced.
+
+        If there is no `on_lost` hook, call the `on_revoked` hook instead.
+        """
         partitions = sorted(self._announced - self._subscriptions.assigned.keys())
         on_lost, on_revoked = self._settings.on_lost, self._settings.on_revoked
         name, hook = ("on_revoked", on_revoked) if on_lost is None else ("on_lost", on_lost)

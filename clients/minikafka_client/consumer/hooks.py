@@ -29,7 +29,7 @@ class HookTimeout(Timeout):
 
 
 class HookRunner:
-    """Runs one hook at a time, each in a separate task."""
+    """Runs the application's rebalance hooks one at a time, each in a separate task."""
 
     def __init__(self) -> None:
         # This scope is never closed, so that a hook that ignores cancellation cannot block the
@@ -39,7 +39,9 @@ class HookRunner:
 
     @property
     def is_caller(self) -> bool:
-        """Whether the calling code runs inside the current hook."""
+        """Whether the calling code is part of the running rebalance hook or of a task that it
+        started.
+        """
         return self._running is not None and _CALL.get() is self._running
 
     async def run(
@@ -49,7 +51,10 @@ class HookRunner:
         partitions: list[TopicPartition],
         timeout_s: float,
     ) -> BaseException | None:
-        """Run the hook and return its exception, a HookTimeout, or None if it succeeded."""
+        """Run a rebalance hook, and return the exception that it raised, or None if it succeeded.
+
+        If the hook takes longer than `timeout_s`, cancel it and return a HookTimeout error.
+        """
         if hook is None:
             return None
         self._running = object()

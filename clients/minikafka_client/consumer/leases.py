@@ -31,9 +31,10 @@ _TOKEN: Final[ContextVar[object]] = ContextVar("lease_token", default=None)
 
 @dataclass(slots=True, eq=False)
 class Lease:
-    """A record of which offsets a task is processing: `count` offsets of `batch`, from `offset` on.
+    """A range of consumed records that one asyncio task has received and is still processing.
 
-    An `async for` loop reuses one lease for consecutive records of a batch.
+    The range covers `count` offsets of `batch`, starting at `offset`. An `async for` loop reuses
+    one such object for consecutive records of a batch.
     """
 
     task: Task
@@ -45,22 +46,25 @@ class Lease:
     since: float
     token: object
     interrupted: bool = False
-    """Whether the `async for` loop must recheck the consumer's state before it returns the next
-    record.
+    """Whether the application's `async for` loop must recheck the consumer's state before it yields
+    the next record.
     """
     loop_left: bool = False
-    """Whether the task that holds this lease has left its `async for` loop. A rebalance then does
-    not wait for the task to finish the leased records.
+    """Whether the task that received these records has left its `async for` loop over the consumer.
+    A rebalance then does not wait for the task to finish processing them.
     """
     unreadable: bool = False
-    """Whether the consumer has raised DeserializationError for the leased record. Such a record
-    must not be delivered again.
+    """Whether the consumer has raised DeserializationError for this record. Such a record must not
+    be delivered again.
     """
     reported_overdue: bool = False
 
 
 class Leases:
-    """Tracks the records that each task is processing. A task holds at most one such lease."""
+    """Tracks which consumed records each asyncio task is still processing.
+
+    Each task has at most one entry, a `Lease`, which covers a range of offsets in one partition.
+    """
 
     def __init__(self, redeliver: Callable[[PartitionState, FetchedBatch], None]) -> None:
         self._redeliver = redeliver
@@ -68,7 +72,11 @@ class Leases:
         self._changed = asyncio.Event()
 
     def grant(self, state: PartitionState, offset: int, count: int, now: float) -> Lease:
-        """Record that the running task is processing a part of the partition's current batch."""
+        """Record that the running task is processing `count` offsets of a partition, from `offset`
+        on.
+
+        Return a `Lease` that represents these records until they have been processed.
+        """
         task = asyncio.current_task()
         assert task is not None, "a consumer must be read from an asyncio task"
         assert state.current is not None, (
@@ -82,7 +90,7 @@ class Leases:
         return lease
 
     def finish(self, lease: Lease) -> None:
-        """Mark a lease as finished. Do nothing if it is already finished."""
+        """Stop tracking the records of `lease` as being processed. A repeated call does nothing."""
         if self._by_task.get(lease.task) is lease:
             del self._by_task[lease.task]
             lease.task.remove_done_callback(self._task_ended)
@@ -90,10 +98,11 @@ class Leases:
             self._changed.set()
 
     def finish_previous(self) -> None:
-        """Mark earlier records as processed, because the running task is reading again.
+        """Mark previously delivered records as processed when the running task reads from the
+        consumer.
 
-        This finishes the leases of the running task, of the task that started it, and of tasks that
-        have returned.
+        This applies to the records that were delivered to the running task, to the task that
+        started it, and to tasks that have returned.
         """
         current, token = asyncio.current_task(), _TOKEN.get()
         for task, lease in list(self._by_task.items()):
@@ -103,19 +112,27 @@ class Leases:
                 self.finish(lease)
 
     def finish_below(self, state: PartitionState, offset: int) -> None:
-        """Mark leased records as processed if they all lie below a committed offset."""
+        """Mark the records that tasks are processing in a partition as done, up to a committed
+        offset.
+
+        A task's records are marked only if all of them lie below `offset`.
+        """
         for lease in self.on(state):
             if lease.offset + lease.count <= offset:
                 self.finish(lease)
 
     def give_back(self, lease: Lease) -> None:
-        """Return the leased records to the buffer, so that they are delivered again."""
+        """Put the unprocessed records of `lease` back into the fetch buffer, to be delivered again.
+
+        The records are dropped instead if the consumer has since done a seek in their partition or
+        given the partition up.
+        """
         if lease in self.on(lease.state):
             self._redeliver(lease.state, lease.batch.part(lease.offset, lease.offset + lease.count))
         self.finish(lease)
 
     def leave_loop(self, lease: Lease) -> None:
-        """Note that the task that holds a lease has left its `async for` loop.
+        """Record that a task has left its `async for` loop, so that rebalances stop waiting for it.
 
         The task may have left the loop through `break`, `return` or an exception.
         """
@@ -123,7 +140,9 @@ class Leases:
         self._changed.set()
 
     def stop_waiting_for_caller(self) -> None:
-        """Stop waiting for the running task's records, because the task is closing the consumer."""
+        """Stop waiting for the running task to process its records, because it is closing the
+        consumer.
+        """
         if (lease := self.of(asyncio.current_task())) is not None:
             self.leave_loop(lease)
 
@@ -133,16 +152,20 @@ class Leases:
             lease.interrupted = True
 
     def clear(self) -> None:
-        """Finish all leases, so that tasks that outlive the consumer do not keep it alive."""
+        """Forget all records in progress, so that tasks that outlive the consumer do not keep it
+        alive.
+        """
         for lease in list(self._by_task.values()):
             self.finish(lease)
 
     def of(self, task: Task | None) -> Lease | None:
-        """Return the lease that a task holds, or None."""
         return None if task is None else self._by_task.get(task)
 
     def on(self, state: PartitionState) -> list[Lease]:
-        """Return the unfinished leases that were granted on a partition since its last seek."""
+        """Return the ranges of records that tasks are still processing in a partition.
+
+        Records that were delivered before the latest seek in the partition are left out.
+        """
         return [
             lease
             for lease in self._by_task.values()
@@ -152,8 +175,9 @@ class Leases:
     def finished_offset(self, state: PartitionState, committer: Task | None = None) -> int:
         """Return the offset below which all records of a partition have been processed.
 
-        `committer` is the task that is committing, if any. If it is given, the records that it
-        holds count as processed, and so do the records of tasks that have returned.
+        `committer` is the asyncio task that is committing offsets, if any. If it is given, the
+        records that it is processing count as processed, and so do the records of tasks that have
+        returned.
         """
         offset = state.position
         for lease in self.on(state):
@@ -162,7 +186,11 @@ class Leases:
         return offset
 
     async def drain(self, states: Collection[PartitionState], timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the tasks that are processing records of these partitions."""
+        """Wait up to `timeout_s` for tasks to finish processing records of the given partitions.
+
+        Tasks that have ended or have left their `async for` loop over the consumer are not waited
+        for.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while any(
@@ -173,11 +201,15 @@ class Leases:
                     await self._changed.wait()
 
     def oldest_age_s(self, now: float) -> float:
-        """Return the age of the oldest lease in seconds, or 0 if there is none."""
+        """Return for how many seconds the oldest unfinished record has been in processing, or 0 if
+        none.
+        """
         return max((now - lease.since for lease in [*self._by_task.values()]), default=0.0)
 
     def log_overdue(self, now: float, limit_s: float) -> None:
-        """Log one warning for each lease that has been held for longer than `limit_s`."""
+        """Log one warning for each task that has been processing its records for more than
+        `limit_s`.
+        """
         for lease in self._by_task.values():
             if now - lease.since > limit_s and not lease.reported_overdue:
                 lease.reported_overdue = True

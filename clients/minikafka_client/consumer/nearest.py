@@ -14,7 +14,10 @@ NO_NODE: Final = -1
 
 
 class NearestReplicas:
-    """The preferred read replicas that leaders have named. Each expires after `max_age_s`."""
+    """A cache of the preferred read replica that each partition's leader has named (KIP-392).
+
+    An entry expires after `max_age_s` seconds.
+    """
 
     __slots__ = ("_advice", "_max_age_s", "_now_s")
 
@@ -24,7 +27,9 @@ class NearestReplicas:
         self._advice: dict[TopicPartition, tuple[int, float]] = {}
 
     def of(self, topic_partition: TopicPartition) -> int:
-        """Return the node id of the preferred replica, or NO_NODE to read from the leader."""
+        """Return the node id of a partition's preferred read replica, or NO_NODE if there is
+        none.
+        """
         node_id, until_s = self._advice.get(topic_partition, (NO_NODE, 0.0))
         if node_id != NO_NODE and until_s <= self._now_s():
             del self._advice[topic_partition]
@@ -32,9 +37,11 @@ class NearestReplicas:
         return node_id
 
     def advise(self, topic_partition: TopicPartition, node_id: int) -> None:
-        """Store the preferred replica that a leader has named."""
+        """Store the preferred read replica that a partition's leader has named in a Fetch
+        response.
+        """
         self._advice[topic_partition] = (node_id, self._now_s() + self._max_age_s)
 
     def forget(self, topic_partition: TopicPartition) -> bool:
-        """Go back to reading from the leader, and return whether a preferred replica was set."""
+        """Forget a partition's preferred read replica, and return whether the partition had one."""
         return self._advice.pop(topic_partition, None) is not None

@@ -1,7 +1,9 @@
-"""The fetch buffer and the position of one assigned partition.
+"""The fetch buffer and the position of one partition that is assigned to a consumer.
 
-    committed ≤ finished ≤ position ≤ fetch_offset ≤ end_offset
-                   └ leases ┘ └ buffer ┘
+    committed ≤ processed ≤ position ≤ fetch_offset ≤ end_offset
+
+The application is still working on the records between the processed offset and the position. The
+records between the position and the fetch offset are in the buffer.
 
 The position is computed, not stored: it is the offset of the first buffered record, or else the
 fetch offset. It therefore never passes a record that was not returned, but it does pass transaction
@@ -25,26 +27,29 @@ UNKNOWN: Final = -1
 
 @dataclass(slots=True, eq=False)
 class PartitionState:
-    """The state of a partition from its assignment until its revocation."""
+    """A consumer's position, fetch buffer and other state for one assigned partition."""
 
     topic_partition: TopicPartition
     reset_to: int
-    """The offset to look up while `fetch_offset` is unknown, either EARLIEST or LATEST."""
+    """The end of the log, EARLIEST or LATEST, at which to start if the partition has no fetch
+    offset.
+    """
     awaits_committed: bool = False
-    """Whether the consumer should start at the committed offset, or else at `initial_offset`. If
-    neither exists, it starts at `reset_to`.
+    """Whether the consumer must still look up the group's committed offset in order to start there.
+    Without a committed offset, it starts at `initial_offset` if that is known, and otherwise at the
+    end of the log that `reset_to` names.
     """
     initial_offset: int = UNKNOWN
     """The offset at which this consumer started reading the partition."""
     topic_id: UUID | None = None
     version: int = 0
-    """The number of seeks in this partition so far. A Fetch response or a lease that dates from
-    before the latest seek is ignored.
+    """The number of seeks in this partition so far. The consumer uses it to ignore Fetch responses
+    and records in processing that date from before the latest seek.
     """
 
     fetch_offset: int = UNKNOWN
     fetched_epoch: int = UNKNOWN
-    """The leader epoch of the batch before `fetch_offset`."""
+    """The leader epoch of the most recently fetched record batch."""
     end_offset: int = UNKNOWN
     """The high watermark, or the last stable offset with `read_committed`."""
     high_watermark: int = UNKNOWN
@@ -60,11 +65,13 @@ class PartitionState:
     batches: deque[FetchedBatch] = field(default_factory=deque)
     buffered_bytes: int = 0
     current: FetchedBatch | None = None
-    """The batch that was most recently taken from the buffer."""
+    """The record batch that was most recently taken from the partition's fetch buffer."""
     records: deque[ConsumerRecord] = field(default_factory=deque)
-    """The decoded records of `current` that have not been returned yet."""
+    """The decoded records of the current batch that have not been returned to the application
+    yet.
+    """
     is_preparing: bool = False
-    """Whether the deserializers are still fetching the schemas for `records`."""
+    """Whether the deserializers are still fetching the schemas that the decoded records need."""
     error: ClientError | None = None
     """An error to raise to the application once it has read all buffered records. The partition is
     fetched again afterwards.
@@ -112,7 +119,11 @@ class PartitionState:
         return UNKNOWN
 
     def seek(self, offset: int) -> None:
-        """Discard the buffer and continue at `offset`, or at `reset_to` if `offset` is UNKNOWN."""
+        """Discard the partition's buffered records, and set its position to `offset`.
+
+        If `offset` is UNKNOWN, the position is later looked up at the start or end of the log, as
+        `reset_to` specifies.
+        """
         self.version += 1
         self.awaits_committed = False
         self.current = None
@@ -127,10 +138,9 @@ class PartitionState:
             self.initial_offset = offset
 
     def refetch_from(self, offset: int) -> None:
-        """Discard the buffered records and fetch again from `offset`.
+        """Discard the partition's buffered records, so that they are fetched again from `offset`.
 
-        Unlike `seek`, this method keeps track of the records that the application is still
-        processing.
+        Unlike a seek, this keeps track of the records that the application is still processing.
         """
         self.records.clear()
         self.batches.clear()
@@ -140,14 +150,16 @@ class PartitionState:
         self.retry_at = 0.0
 
     def take_batch(self) -> FetchedBatch:
-        """Remove the first batch, or its unread remainder, from the buffer and return it."""
+        """Remove the first record batch, or its unread remainder, from the fetch buffer and return
+        it.
+        """
         self._close_batch()
         self.current = batch = self.batches.popleft()
         self.buffered_bytes -= batch.size_bytes
         return batch
 
     def open_batch(self) -> None:
-        """Decode the first batch into `records`.
+        """Take the first batch from the partition's fetch buffer and decode it into `records`.
 
         If decoding fails, store the error and fetch the batch again instead of skipping it.
         """
@@ -161,7 +173,7 @@ class PartitionState:
             self.error = error
 
     def put_back(self, batch: FetchedBatch) -> None:
-        """Put a batch back into the buffer, in offset order."""
+        """Put a record batch back into the partition's fetch buffer, in offset order."""
         self._close_batch()
         insort(self.batches, batch, key=lambda each: each.first_offset)
         self.buffered_bytes += batch.size_bytes

@@ -16,7 +16,9 @@ from minikafka_client.offsets import FoundOffset, ask_leaders, raise_worst
 
 
 class PositionResolver:
-    """Looks up missing positions, both in the background and for callers that wait for one."""
+    """Looks up the offset at which to start consuming each assigned partition that has no
+    position.
+    """
 
     def __init__(
         self,
@@ -31,7 +33,9 @@ class PositionResolver:
         self._isolation_level = isolation_level
 
     async def run(self, errors: ErrorQueue) -> None:
-        """Give every assigned partition a position, until cancelled."""
+        """Keep looking up start offsets for assigned partitions that have no position, until
+        cancelled.
+        """
         cluster, subscriptions = self._cluster, self._subscriptions
         backoff = cluster.backoff()
         while True:
@@ -47,14 +51,20 @@ class PositionResolver:
                 await subscriptions.lookup_due.wait()
 
     async def resolve(self, states: Collection[PartitionState], deadline: float) -> None:
-        """Wait until these partitions have positions. Raise BrokerError or Timeout on failure."""
+        """Look up the start offsets of those of the given partitions that have no position yet.
+
+        Raise BrokerError or Timeout on failure.
+        """
         while _unresolved(states):  # A seek during the lookup can make a position unknown again.
             await self._cluster.retry(
                 lambda: self._attempt(_unresolved(states), deadline), deadline
             )
 
     async def _attempt(self, states: list[PartitionState], deadline: float) -> None:
-        """Resolve as many positions as possible, and raise ClientError if any lookup failed."""
+        """Try once to look up the start offset of each given partition.
+
+        The offsets that were found are applied even if another lookup fails and raises ClientError.
+        """
         if not states:
             return
         cluster = self._cluster
@@ -85,7 +95,8 @@ class PositionResolver:
     async def _apply_committed(
         self, versions: dict[PartitionState, int], deadline: float
     ) -> Failures:
-        """Set positions from the committed offsets and return the errors by partition.
+        """Move partitions to the group's committed offsets, and return the lookup errors by
+        partition.
 
         A partition whose offset is pending in an open transaction does not delay the others.
         """
@@ -108,5 +119,7 @@ def _unresolved(states: Collection[PartitionState]) -> list[PartitionState]:
 
 
 def _still_wanted(versions: dict[PartitionState, int]) -> list[PartitionState]:
-    """Return the partitions that still have no position and have not been moved by a seek."""
+    """Return the partitions that still have no position and have had no seek since the lookup
+    began.
+    """
     return [state for state in _unresolved(versions) if state.version == versions[state]]

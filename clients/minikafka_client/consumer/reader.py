@@ -23,10 +23,10 @@ _STEPS_PER_BATCH: Final = 16
 
 
 class Reader:
-    """Returns buffered records to the application.
+    """Returns a consumer's buffered records to the application.
 
-    Each read marks the records that the task received earlier as processed, and leases the new
-    records to the task.
+    When an asyncio task reads, the records that it received earlier are marked as processed, and
+    the new records are tracked as being processed by that task.
     """
 
     def __init__(
@@ -53,7 +53,10 @@ class Reader:
         self._has_raised_fatal = False
 
     def stop(self) -> None:
-        """Make every `async for` loop exit before its next record. This method is thread-safe."""
+        """Make every `async for` loop over the consumer exit before its next record.
+
+        This method is thread-safe.
+        """
         self._is_stopped = True
         call_in_loop(self._loop, self._subscriptions.changed)
 
@@ -63,7 +66,10 @@ class Reader:
         self.stop()
 
     async def records(self, timeout_ms: float | None) -> AsyncIterator[ConsumerRecord[Any, Any]]:
-        """Implement `Consumer.records`. The inner loop is the hot path (bench/sdk/consume.py)."""
+        """Yield the consumed records one at a time, as documented in `Consumer.records`.
+
+        The inner loop is performance-critical. It is measured by bench/sdk/consume.py.
+        """
         self._check_open()
         leases, deserializer, time_slice = self._leases, self._deserializer, self._slice
         while (state := await self._next(self._deadline(timeout_ms), decoded=True)) is not None:
@@ -124,9 +130,10 @@ class Reader:
         return None
 
     async def _next(self, deadline: float | None, *, decoded: bool) -> PartitionState | None:
-        """Wait for a partition that has records. Return None at the deadline or after `stop`.
+        """Wait for a partition that has buffered records, and return its state.
 
-        This method takes no records from the buffer, so a cancelled read loses none.
+        Return None if `deadline` passes or the consumer is stopped. This method takes no records
+        from the buffer, so a cancelled read loses none.
         """
         check_loop(self._loop)
         self._leases.finish_previous()
@@ -145,7 +152,10 @@ class Reader:
         return None
 
     def _poll(self, decoded: bool) -> PartitionState | None:
-        """Return a partition that has records, or None. Raise a pending error if there is one."""
+        """Return the state of a partition that has records ready for the application, or None.
+
+        Raise the error of a background task or of a partition if one is waiting to be reported.
+        """
         if (failure := self._errors.take()) is not None:
             self._has_raised_fatal = failure is self._errors.fatal
             raise failure
@@ -167,7 +177,9 @@ class Reader:
         return None
 
     async def _wait(self, deadline: float | None) -> bool:
-        """Wait until a record or an error may be available. Return False at the deadline."""
+        """Wait until a record or an error may be available, and return False if `deadline` passes
+        first.
+        """
         self._subscriptions.readable.clear()
         try:
             async with asyncio.timeout_at(deadline):

@@ -39,8 +39,9 @@ logger = logging.getLogger(__name__)
 
 _REVIEW_EVERY_S: Final = 1.0
 _REVIEWS_PER_REFRESH: Final = 5
-"""The interval between the consumer's metadata refreshes. Fetch responses do not show that
-partitions were added or that an unresponsive leader was replaced.
+"""The number of periodic checks, one per second, between two of the consumer's metadata refreshes.
+The refreshes are needed because Fetch responses do not show that partitions were added or that an
+unresponsive leader was replaced.
 """
 _END_OFFSETS_TIMEOUT_S: Final = 2.0
 """How long `Consumer.start` waits for the end offsets of the partitions. The limit keeps an offline
@@ -78,7 +79,9 @@ class ConsumerRuntime:
 
     @property
     def committer(self) -> OffsetCommitter:
-        """The offset committer. Raises ConfigError if the consumer has no group."""
+        """The object that commits the consumer's offsets. Raises ConfigError if there is no
+        group.
+        """
         if self._committer is None:
             raise ConfigError("the consumer has no group: pass group= to commit offsets")
         return self._committer

@@ -39,7 +39,9 @@ class FetchSettings(NamedTuple):
 
     @property
     def refill_below_bytes(self) -> int:
-        """The buffer size below which a partition is fetched again."""
+        """The number of buffered bytes below which the consumer fetches more records for a
+        partition.
+        """
         return max(1, self.partition_max_bytes // 2)
 
 
@@ -66,7 +68,9 @@ class ConsumerSettings(NamedTuple):
         return self.group_id is not None and (bool(self.topics) or self.pattern is not None)
 
     def check(self) -> None:
-        """Raise ConfigError for an invalid option that would otherwise fail in the background."""
+        """Raise ConfigError if a consumer option is invalid, instead of letting a background task
+        fail.
+        """
         if self.group_id == "" or not isinstance(self.group_id, str | None):
             raise ConfigError(f"group is {self.group_id!r}: pass a name, or None for no group")
         at_least("fetch_max_wait_ms", self.fetch.max_wait_ms, 0)

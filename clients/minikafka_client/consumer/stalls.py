@@ -1,4 +1,4 @@
-"""Detects the assigned partitions that make no progress, and finds the reason."""
+"""Detects the partitions from which a consumer receives no records, and finds the reason."""
 
 from __future__ import annotations
 
@@ -30,19 +30,23 @@ class Stall(NamedTuple):
 
 
 class StallWatch:
-    """Detects stalls by comparing consecutive samples of the partitions."""
+    """Detects the assigned partitions on which a consumer is stuck, by checking them
+    periodically.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.stalls: dict[TopicPartition, Stall] = {}
-        """The current stalls. The dict is replaced instead of mutated, so any thread may read it.
+        """The partitions on which the consumer is currently stuck, with the reasons. The dict is
+        replaced instead of mutated, so any thread may read it.
         """
         self._cluster = cluster
         self._since: dict[tuple[PartitionState, int, bool], float] = {}
 
     def sample(self, states: Iterable[PartitionState]) -> None:
-        """Update `stalls` with the partitions that have been blocked since the previous call.
+        """Check the given partitions, and store those on which the consumer is stuck in `stalls`.
 
-        A partition counts only if its position has not changed in the meantime.
+        A partition counts as stuck if it was also blocked, at the same position, in the previous
+        call.
         """
         now, since, stalls = self._cluster.deadline(0), {}, {}
         for state in states:

@@ -1,4 +1,4 @@
-"""The assigned partitions, shared by the fetcher, the reader and the group member."""
+"""A consumer's assigned partitions, shared by the code that fetches, reads and rebalances them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from minikafka_client.wakeup import Wakeup
 
 
 class SubscriptionState:
-    """Holds the assigned partitions and the order in which they are read.
+    """Holds a consumer's assigned partitions and the order in which they are read.
 
     It also wakes the tasks that are waiting for these partitions to change.
     """
@@ -27,7 +27,7 @@ class SubscriptionState:
         self._ready: dict[PartitionState, None] = {}
 
     def changed(self) -> None:
-        """Wake the readers and the background tasks, so that they recheck the state."""
+        """Wake the consumer's reading and background tasks, so that they recheck the partitions."""
         self.leases.interrupt()
         self.readable.set()
         self.fetch_due.set()
@@ -54,15 +54,14 @@ class SubscriptionState:
         )
 
     def add(self, state: PartitionState) -> None:
-        """Start consuming a partition."""
         self.assigned[state.topic_partition] = state
         self.changed()
 
     def remove(self, state: PartitionState) -> None:
-        """Stop consuming a partition.
+        """Remove a partition from the consumer's assignment.
 
-        The leases on its records become invalid, and the response to a fetch in flight will be
-        ignored.
+        Its records that are still being processed no longer affect commits, and the response to a
+        fetch in flight will be ignored.
         """
         del self.assigned[state.topic_partition]
         self._ready.pop(state, None)
@@ -73,13 +72,15 @@ class SubscriptionState:
         self.changed()
 
     def reset(self, states: Iterable[PartitionState], reset_to: int) -> None:
-        """Move the position of partitions to EARLIEST or LATEST."""
+        """Move the position of partitions to the start (EARLIEST) or the end (LATEST) of the
+        log.
+        """
         for state in states:
             state.reset_to = reset_to
             self.seek(state, UNKNOWN)
 
     def set_paused(self, states: Iterable[PartitionState], paused: bool) -> None:
-        """Pause or resume partitions for the application. Buffered records are kept."""
+        """Pause or resume the delivery of records from partitions. Buffered records are kept."""
         for state in states:
             state.paused = paused
         self.changed()
@@ -103,7 +104,10 @@ class SubscriptionState:
         self.readable.set()
 
     def next_ready(self) -> PartitionState | None:
-        """Return the first unpaused partition that has records or an error, or None."""
+        """Return the next partition that has buffered records or an error to deliver, or None.
+
+        Partitions that are paused, withheld during a rebalance, or waiting for schemas are skipped.
+        """
         drained = []
         found = None
         for state in self._ready:

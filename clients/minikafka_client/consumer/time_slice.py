@@ -1,4 +1,6 @@
-"""Makes a reader yield to the event loop regularly, even when records are always available."""
+"""Makes a task that reads from a consumer yield to the event loop, even if records never run
+out.
+"""
 
 import asyncio
 from typing import Final
@@ -11,12 +13,12 @@ _CATCH_UP_S: Final = 0.002
 
 
 class TimeSlice:
-    """Limits how long a reader may run before it must yield to the event loop.
+    """Limits how long a task may read from a consumer before it must yield to the event loop.
 
     An application that never awaits anything else would otherwise delay heartbeats, commits and
-    signal handlers. The clock of uvloop does not advance within an event loop iteration. A time
-    slice is therefore measured in steps of the reader, and the number of steps adapts to the
-    duration of the previous slice.
+    signal handlers. The clock of uvloop does not advance within an event loop iteration. The limit
+    is therefore a number of steps, where returning one record is one step, and that number adapts
+    to how long the previous steps took.
     """
 
     def __init__(self) -> None:
@@ -24,13 +26,13 @@ class TimeSlice:
         self._began = 0.0
 
     def restart(self, now: float) -> None:
-        """Start a new time slice after the event loop has had a chance to run."""
+        """Reset the number of records that may be read before the next yield to the event loop."""
         self.steps_left, self._began = self._steps, now
 
     async def renew(self) -> None:
-        """Yield to the event loop and start a new time slice.
+        """Yield to the event loop, and decide how many records may be read before the next yield.
 
-        The number of steps in the new slice depends on how long the previous slice took.
+        The number grows if the previous records were processed quickly, and shrinks otherwise.
         """
         now = asyncio.get_running_loop().time
         await yield_to_loop()

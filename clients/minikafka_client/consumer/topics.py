@@ -43,13 +43,16 @@ class TopicTracker:
 
     @property
     def needs_all_topics(self) -> bool:
-        """Whether the metadata of all topics is needed to match a pattern."""
+        """Whether the consumer subscribes to a pattern and therefore needs the metadata of all
+        topics.
+        """
         return self._settings.pattern is not None and not self._is_manual
 
     def subscribed(self) -> list[str]:
-        """Return the named topics and the existing non-internal topics that match the pattern.
+        """Return the topics that the consumer subscribes to by name or by pattern.
 
-        After a manual assignment, return the topics of the assigned partitions instead.
+        A pattern matches only existing, non-internal topics. After a manual assignment, return the
+        topics of the assigned partitions instead.
         """
         if self._is_manual:
             return sorted(
@@ -91,8 +94,9 @@ class TopicTracker:
         self._missing = missing
 
     async def start(self, deadline: float) -> None:
-        """Fetch the initial metadata. Unless the consumer joins a group, wait for the topics to
-        exist.
+        """Fetch the metadata of the subscribed topics when the consumer starts.
+
+        Unless the consumer joins a group, also wait until the topics that it names exist.
         """
         cluster, settings = self._cluster, self._settings
         if settings.pattern is not None:
@@ -126,7 +130,7 @@ class TopicTracker:
         self._latest = {topic_partition: each.offset for topic_partition, each in found.items()}
 
     def note_revoked(self, state: PartitionState) -> None:
-        """Remember how far a revoked partition was read.
+        """Remember how far a revoked partition was processed, if the consumer has `start="latest"`.
 
         The consumer needs this offset if it is assigned the partition again and no offset has been
         committed.
@@ -135,7 +139,7 @@ class TopicTracker:
             self._latest[state.topic_partition] = self._subscriptions.leases.finished_offset(state)
 
     def assign(self, partitions: Iterable[TopicPartition]) -> list[PartitionState]:
-        """Add partitions to the assignment."""
+        """Add partitions to the consumer's assignment, and return their newly created states."""
         states = [self._new_state(topic_partition) for topic_partition in partitions]
         for state in states:
             self._subscriptions.add(state)
@@ -161,7 +165,12 @@ class TopicTracker:
                 subscriptions.seek(subscriptions.assigned[topic_partition], max(offset, UNKNOWN))
 
     def update(self) -> None:
-        """Update the assignment for topics that were created, extended, deleted or recreated."""
+        """Update the consumer's assignment after topics were created, extended, deleted or
+        recreated.
+
+        A recreated topic is read from its start. Partitions are added or removed only if they are
+        assigned neither by a group nor manually.
+        """
         subscriptions = self._subscriptions
         assigns_itself = not (self._is_manual or self._settings.is_member)
         subscribed = set(self.subscribed())

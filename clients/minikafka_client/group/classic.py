@@ -172,7 +172,10 @@ class ClassicMembership(Membership):
             await self._listener.assigned(added)
 
     async def _join_and_sync(self) -> list[TopicPartition] | None:
-        """Join the group and return the member's assignment, or None if it must join again."""
+        """Send JoinGroup and SyncGroup, and return the partitions that are assigned to this member.
+
+        Return None if the member must join the group again.
+        """
         coordinator, settings = self._coordinator, self._settings
         self._must_join = False
         self._assigned_counts = {}
@@ -250,7 +253,11 @@ class ClassicMembership(Membership):
     async def _ask_with_rebalance_timeout(
         self, request: Message, response: type[R], at_most: int
     ) -> R:
-        """Send JoinGroup or SyncGroup with a timeout that allows for the slowest member."""
+        """Send a JoinGroup or SyncGroup request, and wait for the response for a whole rebalance
+        timeout.
+
+        The coordinator may not respond until the slowest member of the group has joined.
+        """
         timeout_s = self._settings.rebalance_timeout_ms / 1000 + _JOIN_SLACK_S
         deadline = self._cluster.deadline(timeout_s)
         return await self._coordinator.ask(
