@@ -79,7 +79,7 @@ def read_assignment(data: bytes) -> list[TopicPartition]:
 
 
 def _read(schema: type[M], data: bytes) -> M:
-    """Decode a versioned message.
+    """Decode a consumer protocol subscription or assignment, which starts with its version number.
 
     Newer versions only append fields, so they are decoded as the latest known version.
     """

@@ -37,7 +37,10 @@ class RebalanceListener(Protocol):
         """Start consuming the partitions that a rebalance has added. The list may be empty."""
 
     async def revoked(self, partitions: list[TopicPartition]) -> None:
-        """Stop consuming these partitions. Other members receive them after this returns."""
+        """Stop consuming the partitions that a rebalance has revoked.
+
+        Other members receive the partitions only after this method returns.
+        """
 
     def fenced(self) -> None:
         """Drop all partitions immediately, because other members may already own them.
@@ -54,7 +57,11 @@ class RebalanceListener(Protocol):
 
 
 class Membership(ABC):
-    """One member of a group. Its id and generation are stored in `coordinator` for commits."""
+    """The base class for a consumer's membership in a group, with either group protocol.
+
+    The member id and the generation are stored in the `coordinator` object, which needs them to
+    commit offsets.
+    """
 
     def __init__(
         self,
@@ -77,7 +84,7 @@ class Membership(ABC):
 
     @property
     def watched_topics(self) -> Collection[str]:
-        """The topics whose metadata must be up to date when `subscribe` is called."""
+        """The topics whose metadata the consumer must keep up to date for this group member."""
         return self._topics
 
     @abstractmethod
@@ -89,7 +96,7 @@ class Membership(ABC):
 
     @abstractmethod
     async def leave(self, deadline: float) -> None:
-        """Leave the group, or raise ClientError on failure.
+        """Leave the consumer group, or raise ClientError on failure.
 
         Call this method after the heartbeat task and the rebalance task have exited.
         """
@@ -107,15 +114,17 @@ class Membership(ABC):
 
     @abstractmethod
     def _reset(self, cause: ClientError) -> None:
-        """Forget the generation and the partitions, so that the member joins again."""
+        """Forget the member's generation and partitions after it was fenced, so that it joins
+        again.
+        """
 
     def stop_reconciling(self) -> None:
-        """Make `reconcile_forever` return after its current step."""
+        """Make the task that applies the group's assignments exit after its current step."""
         self._is_stopping = True
         self._reconciliation_due.set()
 
     async def reconcile_forever(self) -> None:
-        """Apply the group's assignments until `stop_reconciling` is called."""
+        """Keep applying the group's partition assignments to this member, until asked to stop."""
         while not self._is_stopping:
             if self._is_fenced:
                 await self._listener.lost()
@@ -125,9 +134,11 @@ class Membership(ABC):
                 await self._reconciliation_due.wait()
 
     async def heartbeat_forever(self) -> None:
-        """Send heartbeats until cancelled.
+        """Send heartbeats to the group coordinator until the task is cancelled or a fatal error
+        occurs.
 
-        If the coordinator moves and is found again within the session, no rebalance is needed.
+        If the coordinator moves and is found again within the session timeout, no rebalance is
+        needed.
         """
         backoff = self._cluster.backoff()
         # Give up on an unresponsive coordinator while there is still time to find its successor.
@@ -146,7 +157,12 @@ class Membership(ABC):
         self._session_end = self._cluster.deadline(self._settings.session_timeout_ms / 1000)
 
     def _recover_from(self, error: ClientError) -> None:
-        """Prepare the next attempt after a failed request, or raise the error if it is fatal."""
+        """Handle the error of a failed request to the group coordinator.
+
+        If the group has removed this member, drop its partitions and prepare to rejoin. Do the same
+        after a retriable error if the session timeout has passed. Raise any other error that is not
+        retriable.
+        """
         if isinstance(error, BrokerError) and error.code in _FENCED:
             self._fence(error, "the group has removed this member; was the event loop blocked?")
         elif not error.retriable:

@@ -54,7 +54,7 @@ class ModernMembership(Membership):
         self._reported: tuple[list[str], set[_TopicIdPartition]] | None = None
 
     def subscribe(self, topics: list[str]) -> None:
-        """Send a heartbeat if the subscribed topics have changed.
+        """Set the subscribed topics, and schedule an immediate heartbeat if they have changed.
 
         A changed partition count needs no heartbeat, because the coordinator detects it.
         """
@@ -101,9 +101,10 @@ class ModernMembership(Membership):
             self._reconciliation_due.set()
 
     def _request(self, owned: set[_TopicIdPartition] | None) -> ConsumerGroupHeartbeatRequest:
-        """Build a heartbeat request with the member's full state.
+        """Build a ConsumerGroupHeartbeat request.
 
-        If `owned` is None, build a request that reports no change instead.
+        If the partitions that the member owns are passed as `owned`, the request carries the
+        member's full state. If `owned` is None, the request reports that nothing has changed.
         """
         coordinator, settings = self._coordinator, self._settings
         request = ConsumerGroupHeartbeatRequest(

@@ -32,7 +32,11 @@ class Latency:
         self.record: Callable[[float], None] = self._samples_s.append
 
     def statistics_ms(self) -> dict[str, float]:
-        """Return `avg`, `p50`, `p99` (nearest rank) and `max`, which are 0 without samples."""
+        """Return the average, median, 99th percentile and maximum of the recent durations.
+
+        The keys are `avg`, `p50`, `p99` and `max`, and the percentiles use the nearest rank. The
+        values are in milliseconds, and are 0 if there are no samples.
+        """
         samples = sorted(self._samples_s) or [0.0]
         return {
             "avg": 1000 * sum(samples) / len(samples),
@@ -62,11 +66,16 @@ class Metrics:
         return self._latencies.setdefault(name, Latency())
 
     def gauge(self, name: str, read: Callable[[], float]) -> None:
-        """Register a gauge, whose value is the result of calling `read` for each snapshot."""
+        """Register a gauge metric. Its value is obtained by calling `read` whenever metrics are
+        read.
+        """
         self._gauges[name] = read
 
     def snapshot(self) -> dict[str, float]:
-        """Return all values sorted by name, with latencies in milliseconds. This is thread-safe."""
+        """Return the current values of all metrics, sorted by name, with latencies in milliseconds.
+
+        This method is thread-safe.
+        """
         values = {name: read() for name, read in self._gauges.copy().items()}
         values.update((name, counter.value) for name, counter in self._counters.copy().items())
         for name, latency in self._latencies.copy().items():

@@ -215,7 +215,9 @@ class _SendSpan:
 
 
 class _AnyCase(Getter[dict[str, str]]):
-    """Looks up header names case-insensitively in the result of `text_headers`."""
+    """A getter with which OpenTelemetry propagators read record headers, ignoring the case of
+    names.
+    """
 
     def get(self, carrier: dict[str, str], key: str) -> list[str] | None:
         value = carrier.get(key.lower())
@@ -242,7 +244,9 @@ def _of_record(key: object, is_tombstone: bool) -> _Attributes:
 
 
 def _key_text(key: object) -> str | None:
-    """Return a key as printable text, or None for keys such as binary data or Avro records."""
+    """Return a record key as printable text, or None for keys such as binary data or Avro
+    records.
+    """
     if isinstance(key, bytes | bytearray | memoryview):
         key = bytes(key).decode(errors="surrogateescape")
     text = str(key) if isinstance(key, str | int | UUID) else None

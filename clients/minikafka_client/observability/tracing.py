@@ -47,11 +47,11 @@ class Tracer(Protocol):
 
 
 class SendSpan(Protocol):
-    """The span of one call of `send` or `send_many`."""
+    """The tracing span of one call of `Producer.send` or `Producer.send_many`."""
 
     @property
     def headers(self) -> Mapping[str, str]:
-        """The trace headers to add to the records."""
+        """The trace headers that the producer adds to the records that this span covers."""
 
     def end(self, error: BaseException | None, partition: int = -1, offset: int = -1) -> None:
         """End the span. The producer calls this method exactly once.
@@ -65,7 +65,11 @@ class SendSpan(Protocol):
 
 @runtime_checkable
 class SpanTracer(Tracer, Protocol):
-    """A tracer that records spans. A producer calls its `start_send` instead of `inject`."""
+    """A tracer that records spans in addition to propagating trace headers.
+
+    For outgoing records, a producer calls the `start_send` method of such a tracer instead of its
+    `inject` method.
+    """
 
     def for_client(
         self,
@@ -112,7 +116,7 @@ def records_spans(tracer: object) -> TypeGuard[SpanTracer]:
 
 
 def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -> Sequence[Header]:
-    """Add a tracer's headers to a record's `headers`.
+    """Return a record's `headers` together with the trace headers in `injected`.
 
     Any trace headers that the record already has, for example because it is being forwarded, are
     replaced.
@@ -128,7 +132,7 @@ def with_trace_headers(headers: Sequence[Header], injected: Mapping[str, str]) -
 
 
 def text_headers(headers: Iterable[Header]) -> dict[str, str]:
-    """Return the header values as text, by lowercase name.
+    """Return a record's non-empty header values as text, keyed by lowercase header name.
 
     The last value of a repeated header wins, but `tracestate` and `baggage` values are joined.
     """
@@ -197,7 +201,9 @@ class TraceContext(NamedTuple):
         return kind(trace_id, span_id, bool(flags & _SAMPLED), state)
 
     def to_headers(self) -> dict[str, str]:
-        """Return the `traceparent` header, and the `tracestate` header if there is a state."""
+        """Return this trace context as W3C headers: `traceparent`, and `tracestate` if it has a
+        value.
+        """
         flags = self.sampled * _SAMPLED | self.random_trace_id * _RANDOM_TRACE_ID
         headers = {"traceparent": f"00-{self.trace_id}-{self.span_id}-{flags:02x}"}
         if self.state:

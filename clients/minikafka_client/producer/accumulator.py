@@ -41,7 +41,7 @@ _LONG_ITERATION_MS: Final = 2
 
 
 class TopicQueues:
-    """The queues of one topic, by partition number.
+    """The producer's batch queues for one topic, by partition number.
 
     The queues are kept when the metadata expires, because they hold the sequence numbers.
     `partition_count` is 0 while the metadata must be fetched. `sticky` is the current partition for
@@ -62,7 +62,9 @@ class TopicQueues:
 
 
 class RecordAccumulator:
-    """Holds the partition queues and appends records to their batches."""
+    """Assigns a producer's records to partitions, and appends them to each partition's open
+    batch.
+    """
 
     def __init__(
         self,
@@ -73,7 +75,9 @@ class RecordAccumulator:
     ) -> None:
         self.topics: dict[str, TopicQueues] = {}
         self.iteration_ms: int | None = None
-        """The timestamp of the current event loop iteration, or None before its first record."""
+        """The timestamp for all records that are sent in the current event loop iteration, or None
+        if no record has been sent in this iteration yet.
+        """
         self._partitioner = config.partitioner
         self._key_hashes = KeyHashes()
         self._cluster = cluster
@@ -87,9 +91,10 @@ class RecordAccumulator:
     # --- event loop iterations
 
     def join_iteration(self) -> int:
-        """Schedule the sender to run at the end of the current event loop iteration.
+        """Return the timestamp that all records sent in the current event loop iteration share.
 
-        Return the timestamp that all records of this iteration share.
+        The first call in an iteration also schedules the ready batches to be sent when the
+        iteration ends.
         """
         if self.iteration_ms is None:
             check_loop(self._loop)
@@ -104,7 +109,10 @@ class RecordAccumulator:
 
     @property
     def iteration_is_long(self) -> bool:
-        """Whether the application should yield to the event loop before it sends more."""
+        """Whether the application has been sending for too long without yielding to the event loop.
+
+        The limit is 16 KiB of records or 2 ms in one event loop iteration.
+        """
         return self.iteration_ms is not None and (
             self._incomplete.size_bytes - self._bytes_before_iteration >= _LONG_ITERATION_BYTES
             or self._clock.now_ms() - self.iteration_ms >= _LONG_ITERATION_MS
@@ -121,11 +129,14 @@ class RecordAccumulator:
         payload: bytes,
         deadline: float | None = None,
     ) -> Delivery:
-        """Append a validated record to a batch. `payload` is its encoded key, value and headers.
+        """Append a validated record to a batch of its partition, and return its `Delivery` handle.
 
-        A record that was accepted earlier passes its original `deadline`. For a new record, raise
-        BufferFull if the buffer is full. Raise ConfigError if the record is far too large or the
-        partitioner fails.
+        `payload` is the encoded key, value and headers. `deadline` is None for a new record, and is
+        the original delivery deadline for a record that the producer accepted earlier.
+
+        Raise BufferFull if a new record needs a new batch while the buffer is full. Raise
+        ConfigError if the partitioner fails, or if the record exceeds both `buffer_bytes` and a
+        broker's default request size limit.
         """
         chosen = partition
         if chosen is None:
@@ -166,9 +177,11 @@ class RecordAccumulator:
         payload: bytes,
         deadline: float,
     ) -> Delivery:
-        """Append a record that `send` accepted earlier to a batch.
+        """Put a record into a batch after it has waited for metadata or been taken from another
+        batch.
 
-        If appending raises ConfigError, only this record fails.
+        A ConfigError, such as a missing partition, is not raised. It fails the record's delivery
+        instead.
         """
         self.join_iteration()
         try:
@@ -223,7 +236,12 @@ class RecordAccumulator:
         return [name for name, topic in self.topics.items() if topic.partition_count]
 
     def update(self, info: TopicInfo) -> None:
-        """Apply a topic's new metadata, and reroute records whose partition is unavailable."""
+        """Update the producer's queues with a topic's new metadata.
+
+        Unsent batches for a partition without a leader move to other partitions, unless a key, an
+        explicit partition or a custom partitioner placed them. Records for a partition that no
+        longer exists are partitioned again, or fail if their partition was explicit.
+        """
         if info.error_code or not info.partitions:
             return
         topic = self.topics.setdefault(info.name, TopicQueues(info.name))

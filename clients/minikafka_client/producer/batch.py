@@ -25,10 +25,11 @@ class ProducerIdAndEpoch(NamedTuple):
 
 
 class ProducerBatch(ProduceResult):
-    """A batch that accepts records until `size_bytes` would exceed `limit_bytes`.
+    """A producer's batch of records for one partition.
 
-    A closed batch has a `limit_bytes` of 0. `order` is the sort key among the batches of a
-    partition, and the parts of a split batch extend their parent's key. `created` is a loop time.
+    The batch accepts records until `size_bytes` would exceed `limit_bytes`, which is 0 once the
+    batch is closed. `order` is the sort key among the batches of a partition, and the parts of a
+    split batch extend their parent's key. `created` is an event loop time.
     """
 
     __slots__ = (
@@ -62,12 +63,16 @@ class ProducerBatch(ProduceResult):
 
     @property
     def record_count(self) -> int:
-        """The number of records, which remains available after the batch is complete."""
+        """The number of records in the batch. It stays valid after the batch has succeeded or
+        failed.
+        """
         return len(self.timestamps)
 
     @property
     def has_keys(self) -> bool:
-        """Whether any record has a key. This is always False once the batch is complete."""
+        """Whether any record in the batch has a key. Always False after the batch succeeded or
+        failed.
+        """
         return any(key_and_value(payload)[0] is not None for payload in self.payloads)
 
     def append(self, timestamp_ms: int, payload: bytes) -> Delivery:
@@ -99,7 +104,10 @@ class ProducerBatch(ProduceResult):
             yield start, part
 
     def metadata(self, index: int) -> RecordMetadata:
-        """Return a record's offset and timestamp. With LogAppendTime, the broker sets the time."""
+        """Return the partition, offset and timestamp of the record at `index` in this batch.
+
+        If the topic uses LogAppendTime, the timestamp is the one that the broker assigned.
+        """
         offset = self.base_offset + index if self.base_offset >= 0 else -1
         timestamp_ms = self.timestamps[index] if self.append_time_ms < 0 else self.append_time_ms
         return RecordMetadata(self.topic, self.partition, offset, timestamp_ms)

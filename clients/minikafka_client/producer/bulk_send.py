@@ -58,7 +58,7 @@ class _Span:
 
 
 class BulkSend:
-    """The state of one `send_many` call."""
+    """Sends the records of one `Producer.send_many` call and collects their offsets."""
 
     def __init__(
         self, pipeline: Pipeline, topic: str, partition: int | None, headers: HeadersLike
@@ -71,8 +71,8 @@ class BulkSend:
         self._spans: deque[_Span] = deque()
         self._sent: list[SentBatch] = []
         self._last_spans: dict[int, _Span] = {}
-        """For each partition, the consecutive records that this call has most recently added to a
-        batch.
+        """For each partition, the last run of consecutive records that this `send_many` call has
+        added to a batch.
         """
 
     async def run(
@@ -103,7 +103,10 @@ class BulkSend:
         return self._sent
 
     def _snapshot(self, column: Sequence[Any], field: str) -> list[Any]:
-        """Copy the keys or the values, and validate them first if there is no serializer."""
+        """Return a copy of the list of keys or values that was passed to `Producer.send_many`.
+
+        Without a serializer, raise TypeError for an item that is neither bytes-like nor None.
+        """
         if self._pipeline.serializer is None:
             return [check_bytes(each, field) for each in column]
         return list(column)

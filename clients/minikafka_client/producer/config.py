@@ -1,4 +1,4 @@
-"""The producer's own options and their validation."""
+"""The options that are specific to the producer, and their validation."""
 
 from __future__ import annotations
 

@@ -15,12 +15,12 @@ from minikafka_client.producer.record import RecordMetadata
 
 
 class ProduceResult:
-    """The shared outcome of records that are acknowledged, failed or forwarded together.
+    """The delivery outcome that a group of produced records, usually one batch, has in common.
 
-    Records are forwarded when they move into other batches, because their topic's metadata has
-    arrived, their batch was split, or their partition is unavailable. `forwarded` then holds each
-    record's new handle. `partition` is -1 while it is unknown, and `deadline` is the loop time at
-    which the records expire.
+    The records are acknowledged together, fail together, or move into other batches together.
+    Records move when their topic's metadata arrives, their batch is split, or their partition
+    becomes unavailable. `forwarded` then holds each record's new `Delivery` handle. `partition` is
+    -1 while it is unknown, and `deadline` is the event loop time at which the records expire.
     """
 
     __slots__ = (
@@ -56,11 +56,15 @@ class ProduceResult:
 
     @property
     def record_count(self) -> int:
-        """The number of records. A plain `ProduceResult` represents one rejected record."""
+        """The number of records that share this outcome. In the base class, it is one rejected
+        record.
+        """
         return 1
 
     def delivery(self, index: int) -> Delivery:
-        """Create a handle for the record at `index`."""
+        """Create the awaitable `Delivery` handle for the record at position `index` in this
+        batch.
+        """
         delivery = Delivery()
         delivery.batch, delivery.index = self, index
         return delivery
@@ -70,22 +74,28 @@ class ProduceResult:
         raise AssertionError("only a ProducerBatch can be acknowledged")
 
     def expedite(self) -> None:
-        """Speed up delivery, because a caller has started to wait for one of the records.
+        """Send these records early if possible, because a caller has started to wait for one of
+        them.
 
         The base class does nothing.
         """
 
     def wait(self, loop: asyncio.AbstractEventLoop | None = None) -> asyncio.Future[None]:
-        """Return a new future with which one caller can wait for the outcome of a record.
+        """Return a new future that is resolved when these records succeed, fail or move to other
+        batches.
 
-        Cancelling the future does not affect other callers.
+        Each caller gets a separate future, so cancelling one does not affect other callers.
         """
         waiter: asyncio.Future[None] = (loop or asyncio.get_running_loop()).create_future()
         self._waiters.append(waiter)
         return waiter
 
     def finish(self, failure: ClientError | None) -> None:
-        """Store the outcome and wake all waiting callers. Only `IncompleteBatches` calls this."""
+        """Mark these records as delivered, or as failed with `failure`, and wake the waiting
+        callers.
+
+        Only `IncompleteBatches`, which accounts for the buffer space, may call this method.
+        """
         self.done = True
         self.failure = failure
         for waiter in self._waiters:
@@ -95,7 +105,7 @@ class ProduceResult:
 
 
 async def all_completed(results: Iterable[ProduceResult]) -> None:
-    """Wait until all these records are acknowledged or have failed.
+    """Wait until all records in the given batches are acknowledged or have failed.
 
     If records move into other batches, wait for those batches too.
     """

@@ -22,19 +22,24 @@ _MAX_EPOCH: Final = 32_767
 
 
 class Admission(Protocol):
-    """Decides whether a batch may be sent. `Idempotence` and `TransactionManager` implement it."""
+    """The interface that gives batches a producer id and decides whether they may be sent yet.
+
+    `Idempotence` implements it for ordinary producers, and `TransactionManager` for transactional
+    ones.
+    """
 
     @property
     def produce_at_most(self) -> int:
-        """The highest version of Produce to use."""
+        """The highest version of the Produce API that the producer may use."""
 
     async def start(self, deadline: float) -> None:
-        """Obtain a producer id. Raise ClientError on failure."""
+        """Obtain a producer id from the cluster if one is needed. Raise ClientError on failure."""
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Return whether the queue's next batch may be sent now, and update `queue.producer`.
+        """Return whether a partition's next batch may be sent now, and set the queue's producer id.
 
-        If another request must succeed first, return False and call `wake` after that request.
+        If another request, such as InitProducerId or AddPartitionsToTxn, must succeed first, return
+        False and call `wake` when that request has finished.
         """
 
 
@@ -64,10 +69,12 @@ class Idempotence:
             await self._cluster.retry(attempt, deadline)
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Return whether the queue's next batch may be sent.
+        """Return whether a partition's next batch may be sent now.
 
-        If the queue must restart its sequence numbers, increase its producer epoch. Brokers track
-        epochs per partition, so the other queues keep their current epoch.
+        If the partition's sequence numbers must restart, give it a higher producer epoch. Brokers
+        track epochs per partition, so the other partitions keep their current epoch. If the epochs
+        are exhausted, request a new producer id, return False, and call `wake` when that request
+        has finished.
         """
         if not self._enabled:
             queue.has_gap = False

@@ -42,9 +42,10 @@ class FailureReporter:
         self._calls: dict[asyncio.Task[None], None] = {}
 
     def report(self, result: ProduceResult, failure: ClientError) -> None:
-        """Schedule a call of the `on_failure` hook for failed records.
+        """Schedule a call of the application's `on_failure` hook for failed records.
 
-        The hook starts before any task that is woken after this method returns.
+        The hook starts before any task that is woken after this method returns. If there is no
+        hook, log the failure, unless it is a TransactionAborted error.
         """
         if self._hook is not None:
             call = self._scope.spawn(_call_hook(self._hook, result, failure), "on_failure")
@@ -60,7 +61,9 @@ class FailureReporter:
             await yield_to_loop()
 
     async def close(self, timeout_s: float) -> None:
-        """Wait up to `timeout_s` for running hooks, and then cancel them."""
+        """Wait up to `timeout_s` for running calls of the `on_failure` hook, and then cancel
+        them.
+        """
         try:
             await self.all_started()
             if calls := [call for call in self._calls if call is not asyncio.current_task()]:
@@ -78,9 +81,9 @@ def _log_hook_failure(name: str, failure: BaseException) -> None:
 
 
 class IncompleteBatches:
-    """Tracks the `ProduceResult` objects whose records are neither acknowledged nor failed yet.
+    """Tracks a producer's batches and waiting records until they are acknowledged or have failed.
 
-    A caller that adds records must also add their size to `size_bytes`.
+    A caller that adds records must also add their size to `size_bytes`, the buffer space in use.
     """
 
     def __init__(self, cluster: Cluster, buffer_bytes: int, reporter: FailureReporter) -> None:
@@ -101,9 +104,9 @@ class IncompleteBatches:
         cluster.metrics.gauge("buffer-used-bytes", lambda: self.size_bytes)
 
     def add(self, result: ProduceResult) -> None:
-        """Start tracking a `ProduceResult`, and schedule its expiry.
+        """Start tracking a batch or a group of waiting records, and schedule its delivery timeout.
 
-        Call this method again if the deadline of the result moves to an earlier time.
+        Call this method again if the deadline of the records moves to an earlier time.
         """
         self._results[result] = None
         if self._expiry is None or result.deadline < self._expiry_due:
@@ -112,9 +115,10 @@ class IncompleteBatches:
     # --- completion
 
     def complete(self, result: ProduceResult, failure: ClientError | None = None) -> None:
-        """Complete a `ProduceResult`, free its buffer space, and report its error if it has one.
+        """Mark a batch or a group of records as delivered or failed, and free its buffer space.
 
-        Nothing happens if the result is already complete.
+        If `failure` is given, report it to the application and to the open transaction. Nothing
+        happens if the records already have an outcome.
         """
         if result.done:
             return
@@ -132,7 +136,8 @@ class IncompleteBatches:
             self.failure_listener(failure)
 
     def forward(self, result: ProduceResult, deliveries: Sequence[Delivery]) -> None:
-        """Complete a `ProduceResult` whose records have moved into other batches.
+        """Stop tracking a batch or a group of records, because the records have moved into other
+        batches.
 
         The caller passes the new `Delivery` handle of each record.
         """
@@ -141,14 +146,17 @@ class IncompleteBatches:
             self.complete(result)
 
     def reject(self, topic: str, partition: int | None, failure: ClientError) -> Delivery:
-        """Fail one accepted record that cannot be put into any batch."""
+        """Fail a record that `send` has accepted but that cannot be put into any batch.
+
+        Return a `Delivery` handle that carries the error.
+        """
         result = ProduceResult(topic, -1 if partition is None else partition, 0)
         self._results[result] = None
         self.complete(result, failure)
         return result.delivery(0)
 
     def fail_all(self, failure: ClientError) -> None:
-        """Fail all incomplete records, including those in flight."""
+        """Fail all records that the producer has not delivered yet, including those in flight."""
         for result in list(self._results):
             self.complete(result, failure)
         if self._expiry is not None:
@@ -161,7 +169,9 @@ class IncompleteBatches:
         await self._reporter.all_started()
 
     def describe(self) -> str:
-        """Return a message with the number of incomplete records and the known reasons."""
+        """Return a message that says how many records are still unacknowledged, and why if
+        known.
+        """
         return self._describe(list(self._results))
 
     def _describe(self, results: Sequence[ProduceResult]) -> str:
@@ -174,11 +184,11 @@ class IncompleteBatches:
 
     @property
     def has_free_space(self) -> bool:
-        """Whether at least half of the buffer is free."""
+        """Whether at least half of the producer's record buffer is free."""
         return self.size_bytes <= self._buffer_bytes // 2
 
     def check_not_full(self) -> None:
-        """Raise BufferFull if the incomplete records use all of `buffer_bytes`."""
+        """Raise BufferFull if the producer's unacknowledged records use all of `buffer_bytes`."""
         if self.size_bytes >= self._buffer_bytes:
             raise BufferFull(
                 f"{self.size_bytes} bytes are waiting to be acknowledged (buffer_bytes is "
@@ -186,7 +196,7 @@ class IncompleteBatches:
             )
 
     async def wait_for_free_space(self) -> None:
-        """Wait until at least half of the buffer is free."""
+        """Wait until at least half of the producer's record buffer is free."""
         while not self.has_free_space:
             self._space_freed.clear()
             await self._space_freed.wait()

@@ -27,10 +27,10 @@ from minikafka_client.producer.batch import ProducerBatch, ProducerIdAndEpoch
 
 
 class PartitionQueue:
-    """Decides which batch of a partition is sent next. The `Sender` decides when.
+    """The producer's batches for one partition, in the order in which they must be sent.
 
-    A batch may complete at any time, for example by expiring. The queue discards a completed batch
-    the next time it reaches that batch.
+    A batch may finish at any time, for example by expiring. The queue discards a finished batch the
+    next time it reaches that batch.
     """
 
     def __init__(self, topic: str, topic_id: UUID, partition: int) -> None:
@@ -43,7 +43,7 @@ class PartitionQueue:
         self.in_flight: list[ProducerBatch] = []
         self.retries: list[ProducerBatch] = []
         self.leader = -1
-        """The broker to which the batches in flight were sent."""
+        """The id of the broker to which the partition's batches in flight were sent."""
         self.last_base_offset = -1
         self.backoff: Backoff | None = None
         self.not_before = 0.0
@@ -57,7 +57,9 @@ class PartitionQueue:
         self._batch_count = 0
 
     def add(self, batch: ProducerBatch, limit_bytes: int) -> None:
-        """Queue an empty batch, which receives the partition's new records."""
+        """Append an empty batch to the partition's queue, to receive new records up to
+        `limit_bytes`.
+        """
         self.close_last()
         self._batch_count += 1
         batch.order = (self._batch_count,)
@@ -92,7 +94,7 @@ class PartitionQueue:
         return self._pipelining and leader == self.leader and not (self.retries or self.has_gap)
 
     def take(self, leader: int) -> ProducerBatch:
-        """Mark the batch that `peek` returned as in flight.
+        """Mark the partition's next batch as in flight to broker `leader`, and return the batch.
 
         The batch accepts no more records, and gets a sequence number if it needs one.
         """
@@ -112,7 +114,9 @@ class PartitionQueue:
         self._pipelining = True
 
     def requeue(self, batch: ProducerBatch) -> None:
-        """Move a batch whose request failed from `in_flight` to `retries`."""
+        """Move an in-flight batch whose request failed to the list of batches that await a
+        retry.
+        """
         self.in_flight.remove(batch)
         self._pipelining = False
         insort(self.retries, batch, key=attrgetter("order"))
@@ -133,7 +137,9 @@ class PartitionQueue:
 
     @property
     def needs_new_epoch(self) -> bool:
-        """Whether the next batch can only be written if the sequence numbers restart."""
+        """Whether the partition's next batch needs a new producer epoch, with sequence numbers from
+        0.
+        """
         return self.sequence_rejected or (self.has_gap and not self.retries)
 
     def restart(self, producer: ProducerIdAndEpoch) -> None:

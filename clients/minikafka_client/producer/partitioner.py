@@ -68,7 +68,6 @@ def other_partition(random: Random, available: list[int], current: int) -> int:
 
 
 def available_partitions(topic: TopicInfo) -> list[int]:
-    """Return the numbers of the partitions that have a leader."""
     return [number for number, partition in topic.partitions.items() if partition.leader >= 0]
 
 

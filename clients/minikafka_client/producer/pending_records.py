@@ -27,7 +27,9 @@ _NEW_PARTITION_GRACE_S: Final = 0.5
 """How long a partition that was just added may take to appear in a broker's metadata."""
 _LISTING_VALID_S: Final = 5.0
 _GROUP_INTERVAL_S: Final = 0.05
-"""Records that are sent within this time of each other share one delivery deadline."""
+"""Records that wait for metadata or serializers are grouped, and each group has one delivery
+deadline. A group collects the records that are sent within this many seconds of its first record.
+"""
 
 
 class PendingRecord(NamedTuple):
@@ -75,7 +77,10 @@ class _PendingGroup(ProduceResult):
 
 
 class PendingRecords:
-    """Keeps a backlog of waiting records for each topic, and runs a task that drains it."""
+    """Holds produced records until their topic's metadata and serializers are ready.
+
+    For each topic with waiting records, a background task moves the records into batches in order.
+    """
 
     def __init__(
         self,
@@ -92,7 +97,8 @@ class PendingRecords:
         self._loop = asyncio.get_running_loop()
 
     def add(self, topic: str, record: PendingRecord) -> Delivery:
-        """Add a record to its topic's backlog.
+        """Queue a record until its topic's metadata and serializers are ready, and return its
+        handle.
 
         Raise BufferFull if the buffer is full, and TypeError or ConfigError for an invalid topic or
         partition.
@@ -167,10 +173,11 @@ class PendingRecords:
                 self._incomplete.complete(group, error)
 
     async def _prepare(self, group: _PendingGroup) -> TopicQueues:
-        """Set up the serializers and fetch the metadata that some waiting records need.
+        """Set up the serializers and fetch the topic metadata for a group of records that await
+        them.
 
-        If a record names a partition that does not exist, wait briefly for the partition to appear,
-        and then return anyway.
+        Return the topic's batch queues. If a record names a partition that does not exist, wait
+        briefly for the partition to appear, and then return anyway.
         """
         backoff = self._cluster.backoff()
         while True:
@@ -192,7 +199,8 @@ class PendingRecords:
     async def list_partitions(self, name: str, deadline: float) -> list[int]:
         """Fetch a topic's partition numbers.
 
-        For a few seconds afterwards, `add` rejects records for any other partition of the topic.
+        For a few seconds afterwards, the producer rejects records for any other partition of the
+        topic instead of waiting for new metadata.
         """
         check_topic(name)
         topic = await self._fetch_metadata(name, deadline)

@@ -74,13 +74,18 @@ class Pipeline:
         self.accumulator.update(topic)
 
     def deadline(self, timeout_ms: float | None) -> float:
-        """Return the loop time at which a call times out. The default is `delivery_timeout_ms`."""
+        """Return the event loop time that is `timeout_ms` from now.
+
+        If `timeout_ms` is None, the producer's `delivery_timeout_ms` is used.
+        """
         return self.cluster.deadline(None if timeout_ms is None else timeout_ms / 1000)
 
     # --- lifecycle
 
     async def start(self) -> None:
-        """Connect and obtain a producer id. On failure, close all connections."""
+        """Connect to the cluster and obtain a producer id if needed. On failure, close all
+        connections.
+        """
         cluster = self.cluster
         deadline = self.deadline(cluster.config.connect_timeout_ms)
         try:
@@ -95,9 +100,10 @@ class Pipeline:
         self.is_open = True
 
     async def close(self, deadline: float) -> None:
-        """Stop accepting records, deliver until the deadline, and fail the remaining records.
+        """Close the producer: deliver its records until `deadline`, fail the rest, and disconnect.
 
-        A second caller waits for the first call to finish.
+        An open transaction is aborted instead of delivered. A second caller waits for the first
+        call to finish.
         """
         if self._closed is not None:
             with contextlib.suppress(TimeoutError):
@@ -133,7 +139,11 @@ class Pipeline:
     # --- records
 
     def check_accepting(self) -> None:
-        """Raise Closed or a TransactionError if records cannot be sent now."""
+        """Raise an error if the producer cannot accept records now.
+
+        The error is Closed if the producer is closed, or a TransactionError if it is transactional
+        and has no usable open transaction.
+        """
         if not self.is_open:
             raise Closed("the producer is closed")
         if self._transactions is not None:
@@ -184,7 +194,11 @@ class Pipeline:
     # --- waiting
 
     async def ready(self, timeout_ms: float | None) -> None:
-        """Wait for buffer space, or yield to the event loop if the caller has kept it busy."""
+        """Wait until half of the producer's buffer is free, or raise BufferFull after `timeout_ms`.
+
+        If there is enough space already, only yield to the event loop if the caller has kept it
+        busy. Raise Closed if the producer is closed.
+        """
         if not self.incomplete.has_free_space:
             try:
                 async with asyncio.timeout_at(self.deadline(timeout_ms)):
@@ -199,7 +213,10 @@ class Pipeline:
             raise Closed("the producer is closed")
 
     async def flush(self, deadline: float) -> None:
-        """Wait until every record accepted so far is complete. Raise Timeout at the deadline."""
+        """Wait until every record sent so far is acknowledged or has failed.
+
+        Raise Timeout if `deadline` passes first.
+        """
         check_loop(self.loop)
         try:
             async with asyncio.timeout_at(deadline):

@@ -66,9 +66,10 @@ def check_bytes(data: object, field: str) -> bytes | None:
 
 
 def check_headers(headers: HeadersLike) -> Headers:
-    """Return the headers as validated pairs. A valid list is returned without being copied.
+    """Validate record headers and return them as (name, value) pairs.
 
-    Raise TypeError for a wrong type, and ValueError for a name that is not valid UTF-8.
+    A valid list is returned without being copied. Raise TypeError for a wrong type, and ValueError
+    for a name that is not valid UTF-8.
     """
     pairs: Headers
     if type(headers) is list:

@@ -43,7 +43,10 @@ during a leader change.
 
 
 class ResponseHandler:
-    """Completes, requeues or splits batches. `refresh_metadata` is called with a topic name."""
+    """Completes, retries, splits or fails a producer's batches according to the Produce responses.
+
+    `refresh_metadata` is called with the name of each topic whose metadata seems to be outdated.
+    """
 
     def __init__(
         self,

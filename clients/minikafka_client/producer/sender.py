@@ -37,10 +37,12 @@ from minikafka_client.producer.partition_queue import PartitionQueue
 from minikafka_client.producer.response_handler import ResponseHandler
 
 _Batches: TypeAlias = dict[tuple[str, int], tuple[PartitionQueue, ProducerBatch]]
-"""The batches of one Produce request with their queues, by (topic, partition)."""
+"""The batches of one Produce request, each with its partition's queue, by (topic, partition)."""
 
 _REQUEST_MAX_BYTES: Final = 8 << 20
-"""The request size limit if `max_request_bytes` is not set. A single batch may exceed it."""
+"""The size limit of a Produce request if `max_request_bytes` is not set. A request with a single
+batch may exceed the limit.
+"""
 _HEADER_BYTES: Final = 15
 """The size of a request's length prefix and header, excluding the client id."""
 _REQUEST_OVERHEAD_BYTES: Final = 16
@@ -60,9 +62,9 @@ _TIMER_SLACK_S: Final = 0.001
 
 
 class Sender:
-    """Sends Produce requests, with at most `max_in_flight` unanswered per broker.
+    """Sends Produce requests, with at most `max_in_flight` unanswered requests per broker.
 
-    `on_metadata` receives the new metadata of each topic that the sender has refreshed.
+    The callback `on_metadata` receives a topic's metadata whenever this class has refreshed it.
     """
 
     def __init__(
@@ -116,7 +118,7 @@ class Sender:
             self.drain()
 
     async def without_linger(self, wait: Callable[[], Awaitable[None]]) -> None:
-        """Await `wait()`. While it runs, send batches without waiting for `linger_ms`."""
+        """Await `wait()`, and in the meantime send batches without waiting for `linger_ms`."""
         self._flush_count += 1
         try:
             self.drain()
@@ -129,7 +131,9 @@ class Sender:
             self._timer.cancel()
 
     def _collect(self) -> dict[int, _Batches]:
-        """Take at most one ready batch from each queue, and return the batches by leader."""
+        """Take at most one sendable batch from each partition, and group the batches by leader
+        broker.
+        """
         requests: dict[int, _Batches] = {}
         sizes: dict[int, int] = {}
         for queue in list(self.queues):
@@ -154,9 +158,10 @@ class Sender:
         return requests
 
     def _is_ready(self, queue: PartitionQueue, batch: ProducerBatch, leader: int) -> bool:
-        """Return whether the batch can be sent now.
+        """Return whether a partition's next batch can be sent to its leader now.
 
-        If it cannot, make sure that `drain` runs again later to send it.
+        If it cannot, start whatever is missing, such as a timer, a connection or a metadata
+        refresh, so that sending is tried again later.
         """
         filling = batch.size_bytes < batch.limit_bytes and not self._flush_count
         # A broker serves a connection's requests one at a time, so pipelining small batches gains
@@ -220,8 +225,10 @@ class Sender:
             self._confirm(leader, channel)
 
     def _send_separately(self, leader: int, batches: _Batches) -> None:
-        """Send the batches of an oversized request separately, or split a single batch.
+        """Handle a Produce request that exceeds `max_request_bytes` by sending each batch
+        separately.
 
+        If the request has only one batch, split that batch, or fail it if it holds a single record.
         A request can exceed the limit because of one large record, or because compression enlarged
         a batch.
         """

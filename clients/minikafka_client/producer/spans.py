@@ -37,7 +37,11 @@ class TracedSends:
         partition: int | None,
         timestamp_ms: int | None,
     ) -> Delivery:
-        """Queue a record like `Pipeline.accept`, with the caller's trace context in its headers."""
+        """Queue a record for sending, with the calling task's trace context added to its headers.
+
+        If the tracer records spans, a span stays open until the record is acknowledged or has
+        failed.
+        """
         pairs = list(check_headers(headers or ()))
         if self._spans is None:
             headers = with_trace_headers(pairs, self._tracer.inject(topic))
@@ -62,7 +66,10 @@ class TracedSends:
     def send_many(
         self, topic: str, values: Iterable[object], headers: HeadersLike
     ) -> Iterator[HeadersLike]:
-        """Trace a `send_many` call that runs in the block, and yield its records' headers."""
+        """Trace a `Producer.send_many` call that runs inside this context manager.
+
+        Yield the headers to send with its records: the given `headers` plus the trace headers.
+        """
         pairs = list(check_headers(headers or ()))
         if self._spans is None:
             yield with_trace_headers(pairs, self._tracer.inject(topic))

@@ -66,9 +66,11 @@ class Transaction:
             raise
 
     async def _abort(self, error: BaseException, deadline: float) -> None:
-        """Rewind the consumer and abort the transaction because the block raised `error`.
+        """Abort the transaction after `error`, and rewind its consumer, if any, to the committed
+        offsets.
 
-        If `error` came from the transaction itself, raise the transaction's outcome instead.
+        If `error` is a failure of the transaction itself and not of the application's code, raise
+        TransactionAborted or the producer's fatal error.
         """
         self._rewind()
         if isinstance(error, TransactionAborted) or self._manager.has_failed_with(error):

@@ -52,16 +52,18 @@ class TransactionEnd:
         """Abort the transaction, ignoring a rejection by the coordinator.
 
         A rejection means that the transaction timed out or never began, or that the producer is
-        fenced. `prepare_next` determines which.
+        fenced. The subsequent request for a new producer epoch shows whether it is fenced.
         """
         await self._end(commit=False)
 
     async def prepare_next(self, *, clean: bool) -> None:
-        """Obtain a new epoch, unless every request of the transaction has clearly succeeded.
+        """Obtain a new producer epoch for the next transaction, if the last one did not end
+        cleanly.
 
-        A new epoch restarts the sequence numbers and keeps a delayed request out of the next
-        transaction. It is not requested every time, because a coordinator that moves forgets the
-        previous epoch, and a retried InitProducerId can then be mistaken for fencing.
+        No request is sent if all requests of the transaction clearly succeeded, or if the epoch has
+        already changed. A new epoch restarts the sequence numbers and keeps a delayed request out
+        of the next transaction. It is not requested every time, because a coordinator that moves
+        forgets the previous epoch, and a retried InitProducerId can then be mistaken for fencing.
         """
         needed = not clean or self._in_doubt or self._refused
         if needed and self._requests.producer == self._producer:

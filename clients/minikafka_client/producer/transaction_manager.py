@@ -77,7 +77,7 @@ class _Transaction:
 
 
 class TransactionManager:
-    """Tracks a producer's latest transaction, and the fatal error of the producer, if any."""
+    """Begins, commits and aborts a producer's transactions, and remembers any fatal error."""
 
     def __init__(
         self, cluster: Cluster, incomplete: IncompleteBatches, requests: TransactionRequests
@@ -88,7 +88,9 @@ class TransactionManager:
         self._name = f"transaction {requests.transactional_id}"
         self._latest: _Transaction | None = None
         self._in_doubt: WeakKeyDictionary[object, _Transaction] = WeakKeyDictionary()
-        """For each task, the transaction whose commit outcome the task has not received yet."""
+        """For each asyncio task whose commit raised TransactionOutcomeUnknown, the transaction that
+        it tried to commit.
+        """
         self._fatal: ClientError | None = None
         self._commits = cluster.metrics.counter("txn-commit-total")
         self._aborts = cluster.metrics.counter("txn-abort-total")
@@ -103,7 +105,11 @@ class TransactionManager:
         await self._requests.retry(self._requests.init_producer_id, deadline)
 
     async def close(self, reason: ClientError, deadline: float) -> None:
-        """Abort an open transaction, and wait until the latest transaction has ended."""
+        """Abort the open transaction, if any, because the producer is closing.
+
+        Wait until the last transaction has ended or `deadline` passes. Later calls raise `reason`,
+        unless the producer already has a fatal error.
+        """
         transaction = self._latest
         if transaction is None:
             return
@@ -122,7 +128,11 @@ class TransactionManager:
     # --- calls from the application, documented in `Producer`
 
     async def begin(self, deadline: float, consumer: object = None) -> None:
-        """Open a transaction, after the previous one has ended."""
+        """Begin a transaction, first waiting until the producer's previous transaction has ended.
+
+        Raise TransactionStateError if the calling task already has an open transaction, and Timeout
+        if `deadline` passes.
+        """
         caller = asyncio.current_task()
         while (previous := self._latest) is not None and not previous.ended.is_set():
             if previous.state is _State.OPEN and previous.owner is caller:
@@ -136,7 +146,11 @@ class TransactionManager:
         self._latest = _Transaction(caller, consumer)
 
     def check_open(self) -> _Transaction:
-        """Return the open transaction, or raise the reason why records cannot be sent."""
+        """Return the open transaction.
+
+        Raise an error if no transaction is open, if the transaction has failed, or if the producer
+        has a fatal error.
+        """
         self._raise_if_fatal()
         transaction = self._latest
         if transaction is None or transaction.state is not _State.OPEN:
@@ -173,7 +187,12 @@ class TransactionManager:
         transaction.offsets_in_flight -= 1
 
     async def commit(self, flush: Callable[[float], Awaitable[None]], deadline: float) -> None:
-        """Commit the latest transaction, or wait again for the outcome of its commit."""
+        """Commit the open transaction, or wait for the outcome of a commit that was started
+        earlier.
+
+        Raise TransactionAborted if the transaction was aborted instead, and
+        TransactionOutcomeUnknown if the commit is not confirmed by `deadline`.
+        """
         transaction = self._to_commit()
         if transaction.state is _State.OPEN:
             await self._start_commit(transaction, flush, deadline)
@@ -205,7 +224,11 @@ class TransactionManager:
         return self._latest if earlier is None or is_adopted else earlier
 
     async def abort(self, deadline: float) -> None:
-        """Abort the latest transaction unless it has already ended."""
+        """Abort the producer's transaction unless it has already ended, and wait for the abort.
+
+        Raise TransactionStateError if the transaction is being committed, and Timeout if the abort
+        is not confirmed by `deadline`.
+        """
         if (transaction := self._latest) is not None and not transaction.ended.is_set():
             if transaction.state is _State.COMMITTING:
                 raise TransactionStateError(
@@ -227,7 +250,10 @@ class TransactionManager:
     # --- failures
 
     def fail(self, error: ClientError) -> None:
-        """Mark the open transaction as failed, and fail its incomplete records."""
+        """Mark the current transaction as failed with `error`, and fail its unacknowledged records.
+
+        Do nothing if the transaction has already failed.
+        """
         transaction = self._latest
         if transaction is not None and transaction.failure is None:
             transaction.failure = error
@@ -267,13 +293,14 @@ class TransactionManager:
 
     @property
     def produce_at_most(self) -> int:
-        """The highest version of Produce to use."""
         return self._requests.produce_at_most
 
     def admit(self, queue: PartitionQueue, wake: Callable[[], None]) -> bool:
-        """Return whether the partition queue may send its next batch.
+        """Return whether a partition's next batch may be sent in the current transaction.
 
-        If necessary, start adding the queue's partition to the transaction.
+        If the partition must first be added to the transaction, start an AddPartitionsToTxn request
+        and call `wake` when it has finished. A gap in the partition's sequence numbers fails the
+        transaction.
         """
         transaction = self._latest
         assert transaction is not None, "records are accepted only in a transaction"

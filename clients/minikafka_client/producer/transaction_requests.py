@@ -76,13 +76,19 @@ class TransactionRequests:
         self._has_warned = False
 
     async def retry(self, attempt: Callable[[float], Awaitable[T]], deadline: float) -> T:
-        """Repeat `attempt(deadline)` after retriable errors. Raise Timeout at the deadline."""
+        """Call `attempt(deadline)` until it succeeds, retrying after retriable errors.
+
+        Raise Timeout if `deadline` passes.
+        """
         cluster = self._cluster
         backoff = Backoff(cluster.random, _FIRST_BACKOFF_MS, cluster.config.retry_backoff_max_ms)
         return await cluster.retry(lambda: attempt(deadline), deadline, backoff)
 
     async def persist(self, attempt: Callable[[float], Awaitable[T]]) -> T:
-        """Repeat `attempt` after retriable errors without a time limit, logging each timeout."""
+        """Call `attempt` until it succeeds, retrying after retriable errors without a time limit.
+
+        A warning is logged each time the request timeout passes.
+        """
         while True:
             deadline = self._cluster.deadline(self._cluster.config.request_timeout_s)
             try:
@@ -91,11 +97,12 @@ class TransactionRequests:
                 logger.warning("transaction %s: still retrying: %s", self.transactional_id, error)
 
     async def init_producer_id(self, deadline: float, *, may_be_fenced: bool = False) -> None:
-        """Obtain a new epoch. The first call fences earlier producers with this transactional id.
+        """Send InitProducerId to obtain a producer id and a new epoch.
 
-        Later calls send the current epoch (KIP-360), so they cannot fence a newer producer. Brokers
-        before Kafka 2.5 do not support this, so with `may_be_fenced` the call raises ProducerFenced
-        instead.
+        The first call fences earlier producers with this transactional id. Later calls send the
+        current epoch (KIP-360), so they cannot fence a newer producer. Brokers before Kafka 2.5 do
+        not support this. With such a broker, the call raises ProducerFenced if `may_be_fenced` is
+        true.
         """
         channel = await self._cluster.channel(None, self._cluster.remaining(deadline))
 
@@ -132,7 +139,10 @@ class TransactionRequests:
         return 5 if self.is_v2 else 4
 
     async def add_partitions(self, partitions: Iterable[tuple[str, int]], deadline: float) -> None:
-        """Send AddPartitionsToTxn, which only version 1 of the protocol needs."""
+        """Add partitions to the transaction with an AddPartitionsToTxn request.
+
+        Only version 1 of the transaction protocol needs this request.
+        """
         topics = by_topic(partitions)
         request = AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self.transactional_id,
@@ -212,7 +222,11 @@ class TransactionRequests:
         self._coordinator.check(response.error_code)
 
     async def end(self, deadline: float, *, commit: bool) -> None:
-        """Send EndTxn. In version 2 of the protocol, the response carries a new epoch."""
+        """Commit or abort the transaction with an EndTxn request.
+
+        In version 2 of the transaction protocol, the producer adopts the new epoch from the
+        response.
+        """
         request = EndTxnRequest(
             transactional_id=self.transactional_id,
             producer_id=self.producer.producer_id,

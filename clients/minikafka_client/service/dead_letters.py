@@ -33,7 +33,10 @@ _ORIGIN: Final = ("topic", "partition", "offset")
 
 
 class DeadLetters:
-    """Writes dead letters with a separate producer, which is created with `options`."""
+    """Writes records that a service could not handle to a dead-letter topic.
+
+    It uses a separate producer, which is created with `options`.
+    """
 
     def __init__(
         self, bootstrap: str | list[str], topic: str, group: str, options: Mapping[str, Any]
@@ -54,7 +57,11 @@ class DeadLetters:
         consumer_options: Mapping[str, Any],
         max_request_bytes: int | None,
     ) -> DeadLetters | None:
-        """Return a writer with the consumer's connection options, or None if `topic` is None."""
+        """Create a writer for a dead-letter topic, using the same connection options as the
+        consumer.
+
+        Return None if `topic` is None.
+        """
         if topic is None:
             return None
         shared = {
@@ -65,9 +72,11 @@ class DeadLetters:
     async def send(
         self, record: ConsumerRecord, attempts: int, error: BaseException, trace: Context
     ) -> None:
-        """Write a record's original bytes and headers, plus headers that describe the failure.
+        """Write a failed record to the dead-letter topic, with added headers that describe the
+        failure.
 
-        The record is sent in the context `trace`. Raise ClientError if it cannot be written.
+        The record is sent with the context variables in `trace`, so that it continues the trace of
+        the failed attempt. Raise ClientError if the record cannot be written.
         """
         facts = {
             "topic": record.topic,
@@ -89,10 +98,10 @@ class DeadLetters:
     async def _write_smaller(
         self, record: ConsumerRecord, facts: Mapping[str, object], trace: Context
     ) -> None:
-        """Retry writing a dead letter that was rejected as too large.
+        """Retry writing a record that the dead-letter topic has rejected as too large.
 
-        First use the codec that compresses it best, and then drop headers that the service has
-        added. This is rare, so each attempt uses a new producer.
+        First use the codec that compresses the record best, and then drop the headers that describe
+        the failure. This is rare, so each attempt uses a new producer.
         """
         compression = _best_codec(record)
         for names in (tuple(facts), _ORIGIN, ()):

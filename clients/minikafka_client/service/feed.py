@@ -48,7 +48,7 @@ class FeedSettings:
 
 
 class Feed:
-    """Passes a consumer's records to the scheduler, and tracks each partition's unfinished records.
+    """Reads records for a `Service`, schedules them for its handler, and commits their offsets.
 
     `make_consumer` is called with the consumer's options. The application's rebalance hooks in
     `options` are called while no handler is running for the affected partitions.
@@ -78,9 +78,10 @@ class Feed:
     # --- reading
 
     async def read(self) -> None:
-        """Submit records to the scheduler until the consumer is stopped.
+        """Read records and schedule them for the service's handler, until the consumer is stopped.
 
-        The consumer's retriable errors are logged, and its other errors are raised.
+        A partition with too many pending records is paused. The consumer's retriable errors are
+        logged. Other errors, and any error that has stopped the consumer, are raised.
         """
         while True:
             try:
@@ -97,7 +98,9 @@ class Feed:
                 logger.warning("continuing to read after a retriable error: %s", error)
 
     def resume_if_drained(self, window: PartitionWindow) -> None:
-        """Resume a paused partition once its window of pending records is at most half full."""
+        """Resume a paused partition once its pending records have dropped to half of their
+        limit.
+        """
         if window.paused and window.fill <= _RESUME_BELOW_FILL:
             window.paused = False
             if window.topic_partition in self.consumer.assignment:
@@ -115,10 +118,11 @@ class Feed:
     # --- commits
 
     async def commit_periodically(self) -> None:
-        """Commit the finished offsets at each commit interval.
+        """Commit the offsets of the records that the handler has finished, once per commit
+        interval.
 
-        When there is nothing to commit, probe the coordinator instead, so that `problem` stays
-        current.
+        When there is nothing to commit, send the group coordinator an empty request every few
+        seconds instead, so that health checks notice if it becomes unreachable.
         """
         now = asyncio.get_running_loop().time
         last_contact = now()
@@ -138,7 +142,10 @@ class Feed:
                 self.problem = str(error)
 
     async def _commit(self, windows: list[PartitionWindow], timeout_ms: float) -> bool:
-        """Commit the offsets of the finished records, and return whether any offset was new."""
+        """Commit the offsets of the records that the handler has finished in the given partitions.
+
+        Return whether there was any new offset to commit.
+        """
         for window in windows:
             await self._follow_position(window)
         offsets = {
@@ -156,10 +163,10 @@ class Feed:
         return bool(offsets)
 
     async def _follow_position(self, window: PartitionWindow) -> None:
-        """Use the consumer's position as the offset to commit if no records are pending.
+        """Use the consumer's position as a partition's offset to commit if no records are pending.
 
-        The position can be ahead of the last finished record, because the consumer skips
-        transaction markers.
+        The position can be ahead of the last handled record, because the consumer skips transaction
+        markers.
         """
         consumer, topic_partition = self.consumer, window.topic_partition
         if (
