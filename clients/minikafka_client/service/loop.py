@@ -47,9 +47,10 @@ class Condition(NamedTuple):
 
 
 class ServiceLoop(ABC):
-    """The base class of `Service` and `ShareService`.
+    """The base class of `Service` and `ShareService`, which implements startup, health and
+    shutdown.
 
-    A subclass sets `_consumer`, reads records from it, and finishes the records in progress at
+    A subclass provides the consumer, reads records from it, and finishes the records in progress at
     shutdown.
     """
 
@@ -98,7 +99,7 @@ class ServiceLoop(ABC):
             raise self._failure
 
     def stop(self) -> None:
-        """Begin a graceful shutdown. `run` returns when the shutdown is complete.
+        """Begin a graceful shutdown of the service. The `run` method returns when it is complete.
 
         This method is thread-safe, and a handler may call it.
         """
@@ -118,20 +119,24 @@ class ServiceLoop(ABC):
         return Health(healthy, state, problem, assignment, sum(self.lag().values()), len(jobs))
 
     def metrics(self) -> dict[str, float]:
-        """Return the metrics of the consumer and of the handler, by name."""
+        """Return the metrics of the service's consumer and of its record handler, by name."""
         return self._consumer.metrics() | self._processor.metrics.snapshot()
 
     @abstractmethod
     def lag(self) -> dict[TopicPartition, int]:
-        """Return the number of unfinished records in each partition."""
+        """Return the number of records that have not been processed yet in each partition."""
 
     @abstractmethod
     def _condition(self) -> Condition:
-        """Return the state from which `health` is computed. An override must be thread-safe."""
+        """Return the facts from which the service's health is computed. Overrides must be
+        thread-safe.
+        """
 
     @abstractmethod
     async def _read(self, scope: Scope) -> None:
-        """Read and handle records until the shutdown begins. The consumer is already started."""
+        """Read records from the started consumer and handle them until the service begins to shut
+        down.
+        """
 
     @abstractmethod
     def _begin_drain(self, timeout_s: float) -> None:
@@ -142,7 +147,9 @@ class ServiceLoop(ABC):
 
     @abstractmethod
     async def _drain(self, timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the records in progress, then cancel their handlers."""
+        """Wait up to `timeout_s` for running record handlers to finish, and then cancel the
+        rest.
+        """
 
     async def _serve(self) -> None:
         scope, dead_letters = Scope("minikafka-service", self._fail), self._processor.dead_letters
@@ -198,10 +205,10 @@ class ServiceLoop(ABC):
 
 
 class _SignalHandler:
-    """A signal handler that also calls the `_SignalHandler` that was installed before it.
+    """A signal handler that runs a callback on the event loop, and can be chained.
 
-    Several services can thus react to the same signal. `loop.add_signal_handler` would keep only
-    one handler.
+    If the previously installed handler is of the same class, it is called too. Several services can
+    thus react to the same signal. `loop.add_signal_handler` would keep only one handler.
     """
 
     def __init__(self, number: Signals, callback: Callable[[], None]) -> None:

@@ -82,7 +82,10 @@ class Retry:
 def handler_tracer(
     bootstrap: str | list[str], group: str, options: Mapping[str, Any]
 ) -> Tracer | None:
-    """Return the `tracer` option, bound to the client id and the group if it records spans."""
+    """Return the tracer for a service's handler calls, or None if `options` has no `tracer`.
+
+    A tracer that records spans is bound to the client id, the group and the first bootstrap server.
+    """
     tracer: Tracer | None = options.get("tracer")
     if not records_spans(tracer):
         return tracer
@@ -92,7 +95,10 @@ def handler_tracer(
 
 @dataclass(kw_only=True)
 class RecordProcessor:
-    """Calls the application's handler, with deserialization, retries and dead letters."""
+    """Deserializes a record, calls the application's handler, and deals with the handler's failure.
+
+    A failed record is either scheduled for a retry or written to the dead-letter topic.
+    """
 
     handler: Handler[Any, Any]
     timeout_ms: float | None
@@ -121,12 +127,14 @@ class RecordProcessor:
         self._latency = self.metrics.latency("handler-latency")
 
     async def attempt(self, job: Work) -> float | None:
-        """Make one attempt to process a record.
+        """Make one attempt to process a record with the application's handler.
 
-        Return None if the record is finished, or the number of seconds until the next attempt.
-        Without a dead-letter topic, raise the final HandlerError or DeserializationError. Also
-        raise NeverRuns if the handler is a generator, and any non-retriable error of the
-        dead-letter topic or the schema registry.
+        Return None if the record was handled or written to the dead-letter topic. Otherwise, return
+        the number of seconds until the next attempt.
+
+        Without a dead-letter topic, raise HandlerError or DeserializationError for a record that
+        will not be retried. Also raise NeverRuns if the handler is a generator, and any
+        non-retriable error of the dead-letter topic or the schema registry.
         """
         try:
             if job.failure is None:
@@ -154,9 +162,10 @@ class RecordProcessor:
         return delay_s
 
     async def _handle(self, job: Work) -> None:
-        """Deserialize the record and call the handler.
+        """Deserialize a record and pass it to the application's handler.
 
-        Raise HandlerError if the record should be retried. Set `job.failure` if it should not.
+        If the handler fails and the retry policy allows another attempt, raise HandlerError. If it
+        allows none, or the record cannot be deserialized, store the error in `job.failure` instead.
         """
         record = job.record
         try:
@@ -210,7 +219,7 @@ class RecordProcessor:
         self._latency.record(now() - began)
 
     async def _call_in_time(self, record: ConsumerRecord[Any, Any]) -> None:
-        """Call the handler, and raise TimeoutError if it exceeds the handler timeout.
+        """Call the application's record handler, and raise TimeoutError after `handler_timeout_ms`.
 
         The error is raised even if the handler suppresses or re-raises the cancellation.
         """
@@ -225,7 +234,8 @@ class RecordProcessor:
             raise TimeoutError(f"the handler took more than {self.timeout_ms:g} ms")
 
     def _call(self, record: ConsumerRecord[Any, Any]) -> object:
-        """Call the handler. If it blocked the event loop, briefly delay later handler calls.
+        """Call the application's record handler, and briefly delay later calls if it blocks for
+        long.
 
         Slow synchronous handlers that ran back to back would prevent heartbeats and commits.
         """

@@ -61,15 +61,19 @@ class QueueWorkers:
 
     @property
     def in_progress(self) -> list[Work]:
-        """The records that are being handled, or are waiting to be released or written as dead
-        letters.
+        """The share group records that the service is still working on.
+
+        They are being handled, are waiting out a retry backoff, or are being written to the
+        dead-letter topic.
         """
         return [*self._tasks]
 
     async def read(self) -> None:
-        """Acquire records whenever another handler may start, until the consumer has stopped.
+        """Acquire share group records and start a handler task for each, until the consumer stops.
 
-        The consumer's retriable errors are logged, and its other errors are raised.
+        Records are acquired only while the concurrency limit allows another handler. The consumer's
+        retriable errors are logged. Other errors, and any error that has stopped the consumer, are
+        raised.
         """
         self._scope.context, self._is_reading = copy_context(), True
         try:
@@ -137,7 +141,11 @@ class QueueWorkers:
                 return consumer.release
 
     async def _back_off(self, work: Work, delay_s: float) -> None:
-        """Wait before releasing a record, because a released record is redelivered immediately."""
+        """Wait out the retry backoff of a failed record, or less if the service is shutting down.
+
+        The wait comes before the record is released, because the broker redelivers a released
+        record immediately.
+        """
         self._backing_off.add(work)
         self._changed.set()
         with contextlib.suppress(TimeoutError):
@@ -160,9 +168,9 @@ class QueueWorkers:
         self._changed.set()
 
     async def drain(self, timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the records in progress, and then cancel the rest.
+        """Wait up to `timeout_s` for the running record handlers, and then cancel the rest.
 
-        Closing the consumer releases the cancelled records.
+        The records of the cancelled handlers are released when the share consumer is closed.
         """
         self.begin_drain(timeout_s)
         with contextlib.suppress(TimeoutError):

@@ -28,11 +28,11 @@ _UNWIND_S: Final = 0.1
 
 
 class Scheduler:
-    """Tracks the jobs that are ready, running, or waiting for a retry.
+    """Runs a service's handler for several records concurrently, and schedules retries.
 
-    Only running jobs count towards `concurrency`. `attempt(job)` returns None if the job is
-    finished, or the seconds until its next attempt. Its exceptions are passed to `on_failure`.
-    `on_progress` is called after each finished job.
+    A job is the work on one record. Only running jobs count towards `concurrency`. The callback
+    `attempt(job)` returns None if the job is finished, or the seconds until its next attempt. Its
+    exceptions are passed to `on_failure`. `on_progress` is called after each finished job.
     """
 
     def __init__(
@@ -56,28 +56,30 @@ class Scheduler:
 
     @property
     def in_progress(self) -> list[Job]:
-        """The jobs that are running or waiting for a retry."""
+        """The records that the handler is processing or that are waiting for a retry."""
         return [*self._running, *self._retries]
 
     def start(self) -> None:
-        """Capture the caller's context variables, which every attempt will start with."""
+        """Capture the caller's context variables, so that every call of the record handler inherits
+        them.
+        """
         self._scope.context = copy_context()
 
     def submit(self, window: PartitionWindow, record: ConsumerRecord) -> None:
-        """Add a job that handles the record.
+        """Schedule a consumed record to be passed to the application's handler.
 
-        The job starts once the records that must be handled before it are finished and the
-        concurrency limit allows it.
+        The handler starts once the records that must be handled before this one are finished and
+        the concurrency limit allows it.
         """
         job = Job(number=next(self._numbers), record=record, window=window)
         if window.add(job):
             self._enqueue(job)
 
     def begin_drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Begin to wind down the work on the given partitions.
+        """Stop starting new records in the given partitions, before a rebalance or a shutdown.
 
-        In each partition, no job starts that is newer than the jobs already started. No job is
-        retried once `timeout_s` has passed.
+        Records that are older than one that has already started may still start. `timeout_s` sets
+        the deadline for finishing them and for retries.
         """
         deadline = asyncio.get_running_loop().time() + timeout_s
         for window in windows:
@@ -86,9 +88,10 @@ class Scheduler:
         self._changed.set()
 
     async def drain(self, windows: Collection[PartitionWindow], timeout_s: float) -> None:
-        """Wait up to `timeout_s` for the started jobs of the given partitions to finish.
+        """Wait up to `timeout_s` for the handler to finish the started records of the given
+        partitions.
 
-        Then cancel the jobs that are still unfinished.
+        Then cancel the handler calls and the retries that are still outstanding.
         """
         self.begin_drain(windows, timeout_s)
         try:

@@ -178,7 +178,11 @@ async def run(
 
 
 def _consumer_options(bootstrap: str | Iterable[str], given: dict[str, Any]) -> dict[str, Any]:
-    """Translate the options to the SDK's names, which the dead-letter producer also needs."""
+    """Return the options for a service's consumer, with aliases resolved and defaults added.
+
+    Aliases are resolved here because the dead-letter producer uses the same options. Raise
+    ConfigError for a consumer option that a service does not support.
+    """
     native = native_options(Consumer.__init__)
     options = translate_call("consumer", native, (bootstrap,), given)[1]
     for name, replacement in _REPLACED_OPTIONS.items():

@@ -150,7 +150,11 @@ class ShareService(ServiceLoop, Generic[K, V]):
                 await self._follow_limit()
 
     async def _follow_limit(self) -> None:
-        """Fetch the group's delivery limit, which determines a record's last attempt."""
+        """Fetch the share group's delivery count limit, and cap the handler's attempts at that
+        limit.
+
+        If the limit cannot be read, assume the number of attempts in the retry policy, or else 5.
+        """
         limit = None
         if self._may_see_configs:
             try:
@@ -167,7 +171,11 @@ class ShareService(ServiceLoop, Generic[K, V]):
 
 
 def _consumer_options(bootstrap: str | list[str], given: dict[str, Any]) -> dict[str, Any]:
-    """Translate the options to the SDK's names, which the dead-letter producer also needs."""
+    """Return the options for a service's share consumer, with aliases resolved and defaults added.
+
+    Aliases are resolved here because the dead-letter producer uses the same options. Raise
+    ConfigError if the `acknowledgement` option is given.
+    """
     native = native_options(ShareConsumer.__init__)
     options = translate_call("share consumer", native, (bootstrap,), given)[1]
     if "acknowledgement" in options:

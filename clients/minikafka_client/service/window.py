@@ -21,10 +21,9 @@ _MAX_BYTES: Final = 8 << 20
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Job(Work):
-    """The work on one record of a partition, with the record's position in the read order.
+    """A record that a service must handle, with its sequence number in the order of reading.
 
-    Jobs are numbered in the order in which their records are read, because offsets can jump
-    backwards.
+    Records are ordered by this number and not by offset, because offsets can jump backwards.
     """
 
     number: int
@@ -33,21 +32,24 @@ class Job(Work):
 
 
 class PartitionWindow:
-    """Tracks a partition's records from the oldest unfinished record to the last record read.
+    """Tracks a partition's records in a service, from the oldest unhandled one to the last one
+    read.
 
-    It decides which records may be handled next, and which offset may be committed.
+    It decides which records may be passed to the handler next, and which offset may be committed.
     """
 
     def __init__(self, topic_partition: TopicPartition, order: Order, max_records: int) -> None:
         self.topic_partition = topic_partition
         self.jobs: deque[Job] = deque()
         self.finished_offset: int | None = None
-        """The offset below which all records are finished, which is the offset to commit."""
+        """The offset to commit for the partition. The handler has finished all records below it."""
         self.unfinished_count = 0
         self.committed_offset: int | None = None
         self.last_started = -1
         self.cutoff: float = inf
-        """The highest number of a job that may still start."""
+        """The highest sequence number, in the order of reading, of a record that may still be
+        passed to the handler. It is infinite until the service stops working on the partition.
+        """
         self.drain_deadline = inf
         self.paused = False
         self._order = order
@@ -57,19 +59,25 @@ class PartitionWindow:
 
     @property
     def fill(self) -> float:
-        """How full the window of pending records is, as a fraction of its limit.
+        """The partition's pending records as a fraction of their limit, by count or by size.
 
-        At 1 or more, the partition should be paused.
+        The larger of the two fractions counts. At 1 or more, the partition should be paused.
         """
         return max(len(self.jobs) / self._max_records, self._size_bytes / _MAX_BYTES)
 
     @property
     def has_work(self) -> bool:
-        """Whether any job with a number up to `cutoff` is unfinished."""
+        """Whether the partition has an unfinished record that the handler is still allowed to
+        process.
+        """
         return bool(self.jobs) and self.jobs[0].number <= self.cutoff
 
     def add(self, job: Job) -> bool:
-        """Add a job. Return True if it may start, or False if it must wait for an earlier job."""
+        """Add a record to the partition's pending records, and return whether it may be handled
+        now.
+
+        The result is False if the configured ordering makes the record wait for an earlier one.
+        """
         if not self.jobs:
             self.finished_offset = job.record.offset
         self.jobs.append(job)
@@ -80,7 +88,10 @@ class PartitionWindow:
         return len(lane) == 1
 
     def finish(self, job: Job) -> Job | None:
-        """Mark a job as finished, and return the job that was waiting for it, or None."""
+        """Mark a record as handled, and advance the partition's offset to commit if possible.
+
+        Return the job of the next record that had to wait for this one to keep the order, or None.
+        """
         job.finished = True
         self.unfinished_count -= 1
         while self.jobs and self.jobs[0].finished:
@@ -96,7 +107,9 @@ class PartitionWindow:
         return None
 
     def stop_after(self, number: int) -> None:
-        """Prevent jobs with a higher number than `number` from starting."""
+        """Prevent the partition's records that were read after record `number` from being
+        handled.
+        """
         self.cutoff = min(self.cutoff, number)
 
     def _lane_key(self, job: Job) -> Hashable:

@@ -13,7 +13,10 @@ from minikafka_client.fetched import ConsumerRecord
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Work:
-    """The progress of handling one record. `record` has the original, undecoded bytes."""
+    """The state of a service's attempts to handle one consumed record.
+
+    The `record` attribute holds the record as it was read, before deserialization.
+    """
 
     record: ConsumerRecord
     attempts: int = 0
@@ -25,9 +28,13 @@ class Work:
     record only needs to be written to the dead-letter topic.
     """
     trace: Context | None = None
-    """The context variables inside the tracing span of the last attempt."""
+    """The context variables from inside the tracing span of the last attempt to handle the record.
+    They let the write to the dead-letter topic continue the same trace.
+    """
     obstacle: str | None = None
-    """The reason why the record is not finished yet, or None during its first attempt."""
+    """The reason why the service has not finished the record yet, or None if no attempt has
+    failed.
+    """
     is_abandoned: bool = False
     """Whether the task that handles the record was cancelled by the service and not by the
     application.

@@ -26,7 +26,7 @@ class AcknowledgeType(IntEnum):
 
 
 class Acquired(NamedTuple):
-    """The records acquired from one partition.
+    """The records that a share consumer has acquired from one partition in one fetch.
 
     `others` holds the acknowledgements to send for acquired offsets that have no readable record.
     """
@@ -39,10 +39,11 @@ class Acquired(NamedTuple):
 def read_acquired(
     topic_partition: TopicPartition, data: PartitionData, *, check_crcs: bool
 ) -> Acquired:
-    """Extract the acquired records from the whole record batches in a ShareFetch response.
+    """Extract the records that a ShareFetch response has acquired for this member in one partition.
 
-    Transaction markers and offsets that compaction has removed are acknowledged with the type
-    `GAP`. Unreadable records are released instead, because the broker never delivers a gap again.
+    The response contains whole batches, which may also hold other records. Transaction markers and
+    offsets that compaction has removed are to be acknowledged with the type `GAP`. Unreadable
+    records are to be released instead, because the broker never delivers a gap again.
     """
     ranges = sorted(data.acquired_records, key=lambda each: each.first_offset)
     lasts = [each.last_offset for each in ranges]

@@ -151,7 +151,7 @@ class ShareConsumer(Generic[K, V]):
     # --- records
 
     def __aiter__(self) -> AsyncIterator[ShareRecord[K, V]]:
-        """Iterate over the records until `stop` or `close` is called. See `records`."""
+        """Iterate over the acquired records until `stop` or `close` is called, like `records()`."""
         return self.records()
 
     def records(self, timeout_ms: float | None = None) -> AsyncIterator[ShareRecord[K, V]]:
@@ -305,7 +305,10 @@ class ShareConsumer(Generic[K, V]):
 
     @property
     def failure(self) -> BaseException | None:
-        """The error that has permanently stopped the consumer, or None. Every read raises it."""
+        """The error that has permanently stopped the consumer, or None if there is no such error.
+
+        Once the error is set, every attempt to read records raises it.
+        """
         return None if self._runtime is None else self._runtime.worker.errors.fatal
 
     @property

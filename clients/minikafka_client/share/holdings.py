@@ -39,15 +39,18 @@ class Held:
 
 
 class Locks:
-    """The locks and the pending acknowledgements of one share session.
+    """Tracks the record locks and the unsent acknowledgements of one share session.
 
-    `on_pending` is called when the first acknowledgement becomes pending.
+    The callback `on_pending` is called when an acknowledgement is queued while no others are
+    waiting.
     """
 
     def __init__(self, on_pending: Callable[[], None]) -> None:
         self.pending: Acknowledgements = {}
         self.duration_s = inf
-        """The lock duration that the broker reported in its last response."""
+        """The duration of a record's acquisition lock in seconds, as last reported by the
+        broker.
+        """
         self.renewal_due = inf
         self._on_pending = on_pending
         self._ends: dict[Held, float] = {}
@@ -56,40 +59,41 @@ class Locks:
         return len(self._ends)
 
     def is_locked(self, held: Held, now: float) -> bool:
-        """Return whether the record's lock is still valid, as far as the client knows."""
+        """Return whether the acquisition lock on a record is still valid, as far as the client
+        knows.
+        """
         return self._ends.get(held, now) > now
 
     def lock(self, held: Held, now: float) -> None:
-        """Record that the leader has granted or renewed the record's lock."""
+        """Note that the broker has just granted or renewed the acquisition lock on a record."""
         self._ends[held] = now + self.duration_s
         self.renewal_due = min(self.renewal_due, now + self.duration_s / 3)
 
     def unlock(self, held: Held) -> None:
-        """Stop tracking the record's lock, if it has one."""
         self._ends.pop(held, None)
 
     def lose_all(self) -> None:
-        """Forget all locks, because the session has ended."""
+        """Forget all record locks, because the share session that held them has ended."""
         self._ends.clear()
         self.renewal_due = inf
 
     def add_acknowledgement(
         self, partition: SharePartition, offset: int, kind: AcknowledgeType
     ) -> None:
-        """Queue an acknowledgement for the next request."""
+        """Queue the acknowledgement of an offset for the share session's next request."""
         if not self.pending:
             self._on_pending()
         self.pending.setdefault(partition, {})[offset] = kind
 
     def take_pending(self) -> Acknowledgements:
-        """Remove and return the pending acknowledgements."""
         taken, self.pending = self.pending, {}
         return taken
 
     def take_renewals(self, now: float) -> list[Held]:
-        """Return all records whose locks can still be renewed, and clear the renewal deadline.
+        """Return all acquired records whose locks can still be renewed, and clear the renewal
+        deadline.
 
-        Locks that are not due yet are included, so that all locks are due at the same time
+        Locks that do not need renewing yet are included, so that all locks expire at the same time
         afterwards.
         """
         self.renewal_due = inf
@@ -97,7 +101,7 @@ class Locks:
 
 
 class Holdings:
-    """All records that a share consumer holds from any leader, in order of arrival."""
+    """The records that a share consumer has acquired but not acknowledged, in order of arrival."""
 
     def __init__(self, max_hold_s: float) -> None:
         self._max_hold_s = max_hold_s
@@ -115,10 +119,11 @@ class Holdings:
     def add(
         self, locks: Locks, partition: SharePartition, records: Iterable[ShareRecord], now: float
     ) -> None:
-        """Add newly acquired records.
+        """Start tracking records that the share consumer has just acquired from a broker.
 
-        A record that is acquired again while it is being processed gets the new lock, but is not
-        returned to the application a second time.
+        If the consumer still holds one of the records from an earlier fetch and is still renewing
+        its lock, that record gets the new lock and is not returned to the application a second
+        time.
         """
         for record in records:
             held = self._held.get(key := record[:3])
@@ -146,11 +151,12 @@ class Holdings:
         return None
 
     def put_back(self, held: Held) -> None:
-        """Put a record from `hand_out` back at the front of the queue."""
+        """Put back a record that did not reach the application, so that the next read returns it
+        first.
+        """
         self._waiting.appendleft(held)
 
     def find(self, record: ConsumerRecord[Any, Any]) -> Held | None:
-        """Return the entry of a held record, or None if the record is already acknowledged."""
         return self._held.get(record[:3])
 
     def acknowledge(self, held: Held, kind: AcknowledgeType, now: float) -> bool:

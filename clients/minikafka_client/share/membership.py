@@ -47,7 +47,11 @@ _NO_PARTITIONS: Final = (
 
 
 class ShareMembership:
-    """Holds a member's id, its epoch, and its `assignment` as (topic id, partition) pairs."""
+    """Keeps a consumer in its share group by sending heartbeats, and tracks its assigned
+    partitions.
+
+    The `assignment` attribute holds the partitions as (topic id, partition) pairs.
+    """
 
     def __init__(
         self,
@@ -65,12 +69,15 @@ class ShareMembership:
         self._coordinator = GroupCoordinator(cluster, settings.group)
         self._epoch = _JOIN_EPOCH
         self._is_known = False
-        """Whether the last heartbeat was answered. If not, the next one is a full request, because
-        the lost response may have contained a new assignment.
+        """Whether the coordinator has answered the last heartbeat successfully. If not, the next
+        heartbeat repeats the member's subscription, because a lost response may have contained a
+        new assignment.
         """
 
     async def run(self) -> None:
-        """Send heartbeats until cancelled. Raise any ClientError that is not retriable."""
+        """Send share group heartbeats until cancelled. Raise any ClientError that is not
+        retriable.
+        """
         backoff, delay_s = self._cluster.backoff(), _FIRST_INTERVAL_S
         warn_at = self._cluster.deadline(_NO_PARTITIONS_AFTER_S)
         while True:
@@ -90,7 +97,10 @@ class ShareMembership:
                 await asyncio.sleep(delay_s := min(1.5 * delay_s, interval_s))
 
     async def leave(self, deadline: float) -> None:
-        """Leave the group after `run` has exited. Raise ClientError on failure."""
+        """Leave the share group, if the member has joined it. Raise ClientError on failure.
+
+        Call this method only after the heartbeat task has exited.
+        """
         if self._epoch != _JOIN_EPOCH:
             answer = await self._ask(_LEAVE_EPOCH, deadline)
             if answer.error_code not in _DROPPED:

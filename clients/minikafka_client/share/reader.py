@@ -1,4 +1,4 @@
-"""Returns acquired records and errors to the application, and takes its acknowledgements."""
+"""Delivers a share consumer's records and errors, and queues the application's acknowledgements."""
 
 from __future__ import annotations
 
@@ -85,7 +85,11 @@ class ShareReader:
         return list(taken.values())
 
     def acknowledge(self, record: ConsumerRecord[Any, Any], kind: AcknowledgeType) -> None:
-        """Acknowledge a record, unless it is already acknowledged. Raise Closed after `close`."""
+        """Queue an acknowledgement for an acquired record, unless it is already acknowledged.
+
+        If the record's lock has expired, record a failure for the next commit instead. Raise Closed
+        if the consumer is closed.
+        """
         check_loop(self._loop)
         self._check_open()
         if (held := self._holdings.find(record)) is not None:
@@ -103,9 +107,10 @@ class ShareReader:
             self._worker.not_acknowledged(BrokerError(ErrorCode.INVALID_RECORD_STATE, where, text))
 
     async def _next(self, wanted_count: int, timeout_ms: float | None) -> Held | None:
-        """Wait for the next record. Return None after the timeout or after `stop`.
+        """Wait for the next acquired record, and return it.
 
-        A cancelled read loses no record.
+        Return None if `timeout_ms` passes or the consumer is stopped. Raise the error of a
+        background task if there is one. A cancelled read loses no record.
         """
         worker = self._worker
         check_loop(self._loop)
@@ -125,7 +130,11 @@ class ShareReader:
         return None
 
     async def _wait(self, wanted_count: int, deadline: float | None) -> bool:
-        """Request records and wait until some may be available. Return False at the deadline."""
+        """Make the share sessions fetch `wanted_count` records, and wait until some may be
+        available.
+
+        Return False if `deadline` passes first.
+        """
         worker = self._worker
         worker.readable.clear()
         worker.asked_count += wanted_count
@@ -141,10 +150,10 @@ class ShareReader:
             self._slice.restart(worker.now())
 
     async def _deserialized(self, held: Held) -> ShareRecord[Any, Any]:
-        """Return a held record with its key and value deserialized.
+        """Return an acquired record with its key and value deserialized.
 
-        An unreadable record is released. After any other failure, the record is put back for the
-        next read.
+        If deserialization fails, release the record and raise DeserializationError. After any other
+        exception, keep the record for the next read.
         """
         record, deserializer = held.record, self._worker.settings.deserializer
         if deserializer is None:

@@ -112,9 +112,11 @@ class ShareRuntime:
             await worker.routing_due.wait(_RECHECK_INTERVAL_S if is_settled else retry_s)
 
     def _route(self) -> bool:
-        """Add each assigned partition to the share session with the partition's leader.
+        """Add each assigned partition to the share session with the broker that leads the
+        partition.
 
-        Return whether this was possible for all partitions.
+        Return False if any partition was left out, because its topic name or leader is unknown or
+        it is backing off after an error.
         """
         cluster, worker = self.cluster, self.worker
         assigned, now = self._assigned(), worker.now()

@@ -50,7 +50,9 @@ class ShareSession:
         self.due = Wakeup()
         self.locks = Locks(self._note_pending)
         self.wanted: Collection[SharePartition] = ()
-        """The assigned partitions that this broker leads."""
+        """The consumer's assigned partitions that this share session should fetch from its
+        broker.
+        """
         self.is_fetching = False
         self._worker = worker
         self._cluster = worker.cluster
@@ -64,24 +66,33 @@ class ShareSession:
 
     @property
     def unanswered(self) -> list[Acknowledgements]:
-        """The acknowledgements that are waiting to be sent or waiting for a response.
+        """The share session's acknowledgements that are unsent or are waiting for a response.
 
-        Each dict is emptied when the broker responds to its acknowledgements.
+        The list has one dict for each of these two groups that is not empty. A dict is emptied when
+        the broker responds to its acknowledgements or the session fails.
         """
         return [each for each in (self._in_flight, self.locks.pending) if each]
 
     def flush(self) -> None:
-        """Send the pending acknowledgements without waiting for a fetch."""
+        """Make the share session send its pending acknowledgements now instead of with the next
+        fetch.
+        """
         self._send_at = 0.0
         self.due.set()
 
     def close(self) -> None:
-        """Make `run` send the last acknowledgements, release all other records, and return."""
+        """Ask the share session's task to send its last acknowledgements, close the session, and
+        exit.
+
+        The broker then releases all records that were not acknowledged.
+        """
         self._is_closing = True
         self.due.set()
 
     async def run(self) -> None:
-        """Send fetches, acknowledgements and lock renewals until `close` is called."""
+        """Send a share session's fetches, acknowledgements and lock renewals until the session
+        closes.
+        """
         worker, locks, backoff = self._worker, self.locks, self._cluster.backoff()
         what = f"requests to broker {self._node_id}"
         while not self._is_closing:
@@ -186,10 +197,10 @@ class ShareSession:
         self._answered()
 
     async def _renew(self, now: float) -> None:
-        """Renew the locks of all held records.
+        """Renew the acquisition locks of the records that this share session holds.
 
-        Renewals use a separate request, because an error applies to all acknowledgements of a
-        partition.
+        Expired locks and records held for longer than `max_hold_ms` are skipped. Renewals use a
+        separate request, because an error applies to all acknowledgements of a partition.
         """
         locks = self.locks
         if not (due := locks.take_renewals(now)):
@@ -263,9 +274,11 @@ class ShareSession:
         self._worker.answered.set()
 
     def _reset(self, cause: ClientError) -> None:
-        """Reset the session after an error.
+        """Discard the share session's state after an error, so that the next fetch opens a new
+        session.
 
-        If records are held, also close the connection, which makes the broker release them.
+        Unconfirmed acknowledgements are reported as failed. If the session still has acquired
+        records, also close the connection, which makes the broker release them.
         """
         if self.unanswered:
             self._worker.not_acknowledged(cause)

@@ -1,4 +1,4 @@
-"""Tracks operations that keep failing, logs each once, and reports them to health probes."""
+"""Tracks a share consumer's operations that keep failing, for the log and for health checks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ leader or a coordinator changes.
 
 
 class FailureTracker:
-    """Records since when each operation has been failing. `now` returns the time in seconds."""
+    """Tracks for how long each operation of a share consumer, such as heartbeats, has been failing.
+
+    `now` is a function that returns the current time in seconds.
+    """
 
     def __init__(self, group: str, now: Callable[[], float]) -> None:
         self._group = group
@@ -25,11 +28,18 @@ class FailureTracker:
 
     @property
     def problem(self) -> str | None:
-        """A description of the oldest lasting failure, or None. Any thread may read it."""
+        """A message about the first operation that has kept failing for several seconds, or None.
+
+        Any thread may read this property.
+        """
         return next(iter([*self._lasting.values()]), None)
 
     def note(self, what: str, reason: object) -> None:
-        """Record another failure of the operation `what`, a plural noun such as "heartbeats"."""
+        """Record a failure of an operation, and log a warning once it has kept failing for three
+        seconds.
+
+        `what` names the operation with a plural noun, such as "heartbeats".
+        """
         now = self._now()
         if now - self._since.setdefault(what, now) >= _WARN_AFTER_S:
             if what not in self._lasting:

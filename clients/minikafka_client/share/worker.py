@@ -39,7 +39,9 @@ class Worker:
         self.membership = ShareMembership(cluster, settings, self.trouble, self.routing_due.set)
         self.member_id = self.membership.member_id
         self.asked_count = 0
-        """The number of records that the waiting readers want."""
+        """The total number of records that the tasks that are waiting on the share consumer have
+        asked for.
+        """
         self.is_acquiring = True
         self.retry_at: dict[SharePartition, float] = {}
         """The loop time at which to retry each partition whose last fetch failed."""
@@ -50,13 +52,19 @@ class Worker:
 
     @property
     def demand(self) -> int:
-        """The number of records that the next fetch should acquire."""
+        """The number of records that the next ShareFetch request should acquire, or 0 for no
+        request.
+        """
         if not self.is_acquiring or self.holdings.has_waiting:
             return 0
         return min(self.asked_count, self.settings.max_records)
 
     def failed(self, what: str, error: ClientError) -> None:
-        """Record a failure of the operation `what`, and refresh the metadata before its retry."""
+        """Record that a share consumer's operation has failed, and schedule a metadata refresh.
+
+        `what` names the operation. An error that is not retriable is also queued to be raised to
+        the application.
+        """
         self.trouble.note(what, error)
         if not error.retriable:
             self.errors.report(what, error)
@@ -76,7 +84,10 @@ class Worker:
             self.trouble.clear(_fetches(partition))
 
     def not_acknowledged(self, error: ClientError) -> None:
-        """Record a failed acknowledgement. The next `commit` raises the first such error."""
+        """Record that the acknowledgement of a share group record has failed.
+
+        The next call of `ShareConsumer.commit` raises the first such error.
+        """
         self._refused.value += 1
         count = self._refused.value
         if count & (count - 1) == 0:  # Log only when the count is a power of two.
