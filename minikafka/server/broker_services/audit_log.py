@@ -27,7 +27,6 @@ class AuditLog:
     __slots__ = ("_clock", "_logged", "_window_end")
 
     def __init__(self, clock: Callable[[], float]) -> None:
-        """Create the audit log. `clock` is a function that returns the current time in seconds."""
         self._clock = clock
         self._logged: set[str] = set()
         self._window_end = clock() + WINDOW_S

@@ -131,7 +131,9 @@ class AutoTopicCreationManager:
                 asyncio.get_running_loop().call_later(pause_s, self._failures.pop, name, None)
 
     def _report(self, response: CreateTopicsResponse, client_id: str | None) -> dict[str, str]:
-        """Log the result for each topic and return the error messages of the failed topics."""
+        """Log the results of a CreateTopics response, and return the error message of each topic
+        that could not be created. A topic that already exists does not count as a failure.
+        """
         failures = {}
         for result in response.topics:
             name, code, reason = result.name, result.error_code, result.error_message or ""
@@ -169,7 +171,7 @@ def _advice(topic: str, code: int) -> str:
 
 
 def creatable_topic(name: str, settings: BrokerSettings) -> CreatableTopic:
-    """Return the definition with which the topic `name` is created automatically.
+    """Return the CreateTopics entry with which the broker automatically creates the topic `name`.
 
     Internal topics have separate settings, so changing `num.partitions` does not move any group to
     another coordinator.

@@ -40,7 +40,8 @@ ServeOwn = Callable[[Message, OnResponse], None]
 class BrokerChannels:
     """The connections from this broker to the other brokers.
 
-    The broker's dispatcher sets `serve_own` before any coordinator is loaded.
+    Requests to this broker itself go to the function `serve_own`, which the request dispatcher sets
+    before any coordinator is loaded.
     """
 
     serve_own: ServeOwn
@@ -59,11 +60,13 @@ class BrokerChannels:
         self._connections: dict[int, _Connection] = {}
 
     def is_own(self, broker_id: int) -> bool:
-        """Return whether `broker_id` is the id of this broker."""
         return broker_id == self._settings.node_id
 
     def send(self, broker_id: int, request: Message, on_response: OnResponse) -> None:
-        """Send a request and call `on_response` exactly once, possibly before returning."""
+        """Send a request to a broker, and pass the response or a `ChannelError` to `on_response`.
+
+        The callback is called exactly once, possibly before this method returns.
+        """
         if self.is_own(broker_id):
             self.serve_own(request, on_response)
             return
@@ -80,7 +83,7 @@ class BrokerChannels:
             connection.close_if_gone()
 
     def close(self) -> None:
-        """Close all connections and fail the requests in flight."""
+        """Close all connections to other brokers and fail the requests in flight."""
         for connection in self._connections.values():
             connection.close("this broker is shutting down")
 
@@ -97,12 +100,12 @@ async def _deliver(answer: Awaitable[Message], on_response: OnResponse) -> None:
 
 
 class BatchedRequests(Generic[T]):
-    """Batches items into requests, with at most one request in flight per remote broker.
+    """Combines work items, such as transaction markers, into requests to other brokers.
 
-    Items that arrive while a request is in flight are sent in the next request. Responses identify
-    items by key, so items with the same `key_of` go into separate requests, as do items whose
-    `kind_of` differs. `on_response` receives the broker id, the items, and the response or a
-    `ChannelError`.
+    At most one request is in flight per remote broker. Items that arrive in the meantime are sent
+    in the next request. Two items go into separate requests if `kind_of` returns different values
+    for them. They also do if `key_of` returns the same key, because responses identify items by
+    key. `on_response` receives the broker id, the items, and the response or a `ChannelError`.
     """
 
     def __init__(
@@ -122,7 +125,6 @@ class BatchedRequests(Generic[T]):
         self._busy: dict[int, None] = {}
 
     def add(self, broker_id: int, item: T) -> None:
-        """Queue `item` for the next request to the given broker."""
         self._waiting.setdefault(broker_id, []).append(item)
         self._send_waiting(broker_id)
 
@@ -168,7 +170,6 @@ class _Connection:
         self._channel: Channel | None = None
 
     async def call(self, request: Message) -> Message:
-        """Send a request and return its response. Raises `ChannelError` on failure."""
         timeout_s = self._settings.request_timeout_ms / 1000
         channel = await self._connected(timeout_s)
         return await channel.call(request, response_class(request.api_key), timeout_s)

@@ -67,10 +67,11 @@ class DepartedBrokers:
         del self._grace_periods[broker.broker_id]
 
     async def _refuses_connections(self, broker: BrokerImage) -> bool:
-        """Return whether the broker's port refuses connections, which means that it has exited.
+        """Return whether a fenced broker's port refuses connections, which means that its process
+        has exited.
 
-        A stalled or unreachable broker needs no grace period, because it was listed until its
-        session expired.
+        Only such a broker needs to stay in Metadata responses for longer. A stalled or unreachable
+        broker was already listed there until its session expired.
         """
         endpoint = broker.endpoint(self._settings.inter_broker_listener_name)
         if endpoint is None:

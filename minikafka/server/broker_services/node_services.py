@@ -80,7 +80,8 @@ class NodeServices:
             )
 
     def has_caught_up(self) -> bool:
-        """Return whether `image` includes all metadata that was committed before startup.
+        """Return whether this node has applied all cluster metadata that was committed before it
+        started.
 
         This is always true on a broker, which creates its services only after catching up.
         """
@@ -92,15 +93,13 @@ class NodeServices:
 
 
 class ControllerServices(NodeServices):
-    """The components that are available to handlers on a controller listener.
+    """The components that are available to request handlers on a controller listener.
 
-    Here `controller` never forwards a request. A standby controller returns NOT_CONTROLLER.
+    On such a listener, requests are never forwarded to the active controller. A standby controller
+    returns NOT_CONTROLLER.
     """
 
     def __init__(self, quorum: RaftManager, **node_kwargs: Any) -> None:
-        """Create the services of a controller. The keyword arguments are passed on to
-        `NodeServices`.
-        """
         super().__init__(**node_kwargs)
         self.quorum = quorum
 
@@ -146,9 +145,6 @@ class BrokerServices(NodeServices):
         purgatory: Purgatory,
         **node_kwargs: Any,
     ) -> None:
-        """Create the services of a broker. Extra keyword arguments are passed on to
-        `NodeServices`.
-        """
         super().__init__(**node_kwargs)
         self.replicas = replicas
         self.fetch_sessions = fetch_sessions
@@ -187,14 +183,18 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def share_group_states(self) -> GroupStates:
-        """The component that creates and deletes share group state, imported on first use."""
+        """The component that creates and deletes share group state. Its module is imported on first
+        use.
+        """
         from minikafka.server.broker_services.share.group_states import GroupStates
 
         return GroupStates(self.groups, self.share.persister, self.image, self.scope)
 
     @cached_property
     def share(self) -> ShareManagers:
-        """The components that serve share groups, imported on first use (ADR 16)."""
+        """The components that serve share groups. Their modules are imported on first use (ADR
+        16).
+        """
         from minikafka.server.broker_services.share.managers import ShareManagers
 
         return ShareManagers(

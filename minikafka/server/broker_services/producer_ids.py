@@ -31,10 +31,10 @@ _VERSION = 0
 
 
 class ProducerIdManager:
-    """Hands out ids from the current block and prefetches the next block.
+    """Assigns producer ids from a block that the controller has allocated to this broker.
 
-    The broker calls `start()` as soon as it is registered, so the first producer normally finds a
-    block ready.
+    The next block is requested before the current one is used up. The broker calls `start()` as
+    soon as it is registered, so the first producer normally finds a block ready.
     """
 
     __slots__ = ("_controller", "_fetching", "_image", "_next", "_node_id", "_reserve", "_scope")
@@ -51,8 +51,8 @@ class ProducerIdManager:
         self._fetching = False
 
     def start(self) -> None:
-        """Ask the controller for a block of producer ids, unless a block is available or
-        requested.
+        """Request a block of producer ids from the controller, unless this broker already has
+        unused ids or a request is in flight.
         """
         if not self._next:
             self._fetch()
@@ -60,7 +60,8 @@ class ProducerIdManager:
     def next(self) -> int:
         """Return an unused producer id.
 
-        Raises COORDINATOR_LOAD_IN_PROGRESS, which clients retry, while no block is available.
+        Raises COORDINATOR_LOAD_IN_PROGRESS, which clients retry, while this broker is waiting for
+        the controller to allocate more ids.
         """
         if not self._next and self._reserve is not None:
             self._next, self._reserve = self._reserve, None

@@ -1,8 +1,8 @@
 """The result of a coordinator operation: records to append and responses to send afterwards.
 
-One operation can answer many requests. For example, the last JoinGroup of a rebalance answers all
-waiting members. Each response is therefore paired with its waiter, and waiters without a response
-keep waiting.
+One operation can respond to many requests. For example, the last JoinGroup of a rebalance completes
+the JoinGroup requests of all members. Each response is therefore paired with a `Waiter`, the object
+that represents its pending request. Requests without a response keep waiting.
 """
 
 from __future__ import annotations
@@ -14,13 +14,15 @@ from minikafka.protocol.types import Message
 from minikafka.server.state_machine import decision
 
 MAX_TOMBSTONES_PER_STEP: Final = 1000
-"""The number of tombstones after which a shard may pause while it removes the data of deleted
-topics. The runtime then calls the shard again to continue.
+"""The number of tombstones after which a coordinator may pause while it removes the data of deleted
+topics. The coordinator runtime then calls it again to continue.
 """
 
 
 class CurrentTime(NamedTuple):
-    """The time of an operation on both the monotonic clock and the wall clock."""
+    """The time at which a coordinator operation runs, on both the monotonic clock and the wall
+    clock.
+    """
 
     monotonic_ms: int
     """The event loop's time, which is used for deadlines and sessions."""
@@ -39,19 +41,23 @@ class CoordinatorRecord(NamedTuple):
 
 
 class Waiter(Protocol):
-    """A pending request. The coordinator calls either `answer` or `fail` on it, exactly once."""
+    """A request that is waiting for a coordinator's response.
+
+    The coordinator calls exactly one of two methods, once: `answer` with the response, or `fail`
+    with an error.
+    """
 
     def answer(self, response: Any) -> None:
-        """Deliver the response, or this waiter's part of a combined response."""
+        """Deliver a coordinator's response to the waiting request. If the request involves several
+        coordinators, `response` is only this coordinator's part.
+        """
         ...
 
-    def fail(self, error: KafkaError) -> None:
-        """Fail the whole request with `error`."""
-        ...
+    def fail(self, error: KafkaError) -> None: ...
 
 
 Answer = tuple[Waiter, Any]
-"""A waiter and either its response or the `KafkaError` that fails it."""
+"""A pending request, paired with either its response or the `KafkaError` that fails it."""
 
 
 class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
@@ -69,13 +75,19 @@ class Decision(decision.Decision[list[CoordinatorRecord], list[Answer]]):
 
     @property
     def answers(self) -> list[Answer]:
-        """The responses to send once these records and all earlier ones are committed."""
+        """The responses that the coordinator sends once this operation's records and all earlier
+        records are committed.
+        """
         return self.response
 
     def log(self, template: str, *arguments: object) -> None:
-        """Log a message once the records are written. The arguments are as for `Logger.info`."""
+        """Queue a log message, to be emitted once the coordinator has written this operation's
+        records. The arguments are the same as for `Logger.info`.
+        """
         self.log_lines += ((template, arguments),)
 
     def answer(self, waiter: Waiter, response: Any) -> None:
-        """Send `response` to `waiter` once the records are committed."""
+        """Queue `response` for the pending request `waiter`. The coordinator sends it once this
+        operation's records are committed.
+        """
         self.response.append((waiter, response))

@@ -36,7 +36,8 @@ closed, so that it cannot use up memory.
 class AcquiredRecords(NamedTuple):
     """Whole record batches, and the offset ranges in them that a share group member has acquired.
 
-    The code that receives this object must release the file region that holds the batches.
+    `records` refers to a byte range of an open segment file. The code that receives this object
+    must call `records.release()`.
     """
 
     records: FileRegion
@@ -48,7 +49,7 @@ ShareFetchResults = dict[TopicIdPartition, AcquiredRecords | KafkaError]
 
 @dataclass(slots=True)
 class ShareFetchParams:
-    """The limits of a share fetch and the client that sent it."""
+    """The size and record limits of a ShareFetch request, and the client that sent the request."""
 
     demand: AcquireRequest
     min_bytes: int
@@ -58,10 +59,10 @@ class ShareFetchParams:
 
 
 class DelayedShareFetch:
-    """One ShareFetch request of a share session.
+    """A ShareFetch request that may have to wait for records.
 
-    `complete` is called once, either with the partitions that have records or an error, or with an
-    error for the whole request.
+    The callback `complete` is called once. It receives either the records or error of each
+    partition that has a result, or an error for the whole request.
     """
 
     __slots__ = ("_complete", "_manager", "_params", "_results", "_session")
@@ -80,7 +81,9 @@ class DelayedShareFetch:
         self._results: ShareFetchResults = {}
 
     def start(self, wait_ms: int) -> None:
-        """Complete the fetch now if possible, and otherwise wait for at most `wait_ms`."""
+        """Respond to the ShareFetch request now if possible, and otherwise wait up to `wait_ms` for
+        records.
+        """
         session, params, parts = self._session, self._params, self._manager.parts
         if session.waiting is not None:  # The client has abandoned that earlier fetch.
             session.waiting.give_up()
@@ -98,12 +101,16 @@ class DelayedShareFetch:
             params.exchange.when_closed(self._leave)
 
     def try_complete(self) -> None:
-        """Complete the fetch if enough data is available. Called when a partition changes."""
+        """Respond to the waiting ShareFetch request if enough records are available or a partition
+        has failed. The purgatory calls this method when one of the request's partitions changes.
+        """
         if self._try():
             self.give_up()
 
     def expire(self) -> None:
-        """Complete the fetch with whatever records are available, because its wait time is over."""
+        """Respond to the ShareFetch request with any records that are available, because its wait
+        time is over.
+        """
         self._acquire(self._config())
         self.give_up()
 
@@ -113,7 +120,9 @@ class DelayedShareFetch:
         self._complete(self._results)
 
     def fail(self, error: KafkaError) -> None:
-        """Complete the fetch with an error after an internal failure in `try_complete`."""
+        """Fail the ShareFetch request with `error`, and release the record batches that were read
+        for it. The purgatory calls this method if `try_complete` fails unexpectedly.
+        """
         self._leave()
         for result in self._results.values():
             if isinstance(result, AcquiredRecords):
@@ -129,8 +138,10 @@ class DelayedShareFetch:
         return self._manager.parts.configs.delivery(self._session.group_id)
 
     def _resolve(self) -> None:
-        """Look up those partitions of the share session that are new or failed in the previous
-        fetch.
+        """Look up the share partition for each entry of the share session that is new or has failed
+        before.
+
+        Close the session if it contains too many unknown partitions.
         """
         session, unknown_count = self._session, 0
         for topic_partition in list(session.candidates):
@@ -145,10 +156,11 @@ class DelayedShareFetch:
             self._manager.close_session(session)
 
     def _try(self) -> bool:
-        """Acquire records if enough data is available, and return whether to respond now.
+        """Acquire records for the share fetch if enough data is available, and return whether the
+        broker should respond now.
 
-        The fetch responds as soon as one partition has records or an error. An error for an unknown
-        partition does not count, unless every partition of the session has a result.
+        The broker responds as soon as one partition has records or an error. An error for an
+        unknown partition does not count, unless every partition of the share session has a result.
         """
         config, results = self._config(), self._results
         if self._params.min_bytes <= 1 or self._has_min_bytes(config):
@@ -191,9 +203,11 @@ class DelayedShareFetch:
     def _read(
         self, topic_partition: TopicIdPartition, config: DeliveryConfig, answer_bytes: int
     ) -> FileRegion | None:
-        """Read batches from a partition, starting at the next record that can be acquired.
+        """Read record batches for a share fetch, starting at the partition's next record that can
+        be acquired.
 
-        Return None if there is nothing to read or the read fails.
+        Return None if there is nothing to read or the read fails. A failure is stored as the
+        partition's result.
         """
         led: LedSharePartition | None = self._session.partitions.get(topic_partition)
         if led is None or topic_partition in self._results:
@@ -230,9 +244,10 @@ class DelayedShareFetch:
         demand: AcquireRequest,
         config: DeliveryConfig,
     ) -> list[Acquired]:
-        """Acquire records from the file region `region`.
+        """Acquire records for a share group member, and return their offset ranges.
 
-        The region is reduced to the batches that contain the acquired records.
+        `region` is the byte range of the log that was read. If records are acquired, it is narrowed
+        to the batches that contain them.
         """
         led: LedSharePartition = self._session.partitions[topic_partition]
         assert led.state is not None, (

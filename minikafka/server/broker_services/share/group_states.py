@@ -40,10 +40,12 @@ _PAUSE_AFTER_FAILURE_S: Final = 1.0
 
 
 class GroupStates:
-    """Initializes, alters and deletes share state, holding one lock per group.
+    """Initializes, alters and deletes the delivery state that share coordinators store for share
+    groups.
 
-    The coroutines raise the group coordinator's errors: COORDINATOR_LOAD_IN_PROGRESS,
-    COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, NON_EMPTY_GROUP and GROUP_ID_NOT_FOUND.
+    Changes to the same group run one at a time. The coroutines raise the group coordinator's
+    errors: COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
+    NON_EMPTY_GROUP and GROUP_ID_NOT_FOUND.
     """
 
     def __init__(
@@ -66,10 +68,11 @@ class GroupStates:
         return bool(self._initializing) or any(lock.locked() for lock in self._locks.values())
 
     def initialize_soon(self, group_id: str) -> None:
-        """Start initializing the share partitions that the group is waiting for.
+        """Start a background task that initializes a share group's new partitions, unless such a
+        task is already running.
 
-        Every heartbeat calls this method until the partitions are initialized. That retries failed
-        attempts and finishes the work of a previous coordinator.
+        Every heartbeat calls this method until the partitions are initialized. The repeated calls
+        retry failed attempts and finish the work of a previous coordinator.
         """
         if group_id not in self._initializing:
             self._initializing.add(group_id)
@@ -116,7 +119,9 @@ class GroupStates:
     async def alter(
         self, group_id: str, start_offsets: Mapping[UUID, Mapping[int, int]]
     ) -> Failures:
-        """Reset an empty group to the given start offsets and return the partitions that failed."""
+        """Set the start offsets of a share group that has no members, and return the error of each
+        partition that failed.
+        """
         names = [self._image.topics_by_id[topic_id].name for topic_id in start_offsets]
         offsets = _by_key(group_id, start_offsets)
         by_config = partition_states.BY_GROUP_CONFIG in offsets.values()
@@ -142,9 +147,10 @@ class GroupStates:
     async def delete_topics(
         self, group_id: str, topic_ids: Collection[UUID]
     ) -> dict[UUID, KafkaError | None]:
-        """Delete the share state that a group without members has for the given topics.
+        """Delete the delivery state of the given topics from a share group that has no members.
 
-        For each topic that had state, return the error, or None if the deletion succeeded.
+        Return a dictionary that maps each topic that had state to its error, or to None if the
+        deletion succeeded.
         """
         async with self._lock(group_id):
             outcomes = await self._delete(group_id, topic_ids)
@@ -229,8 +235,8 @@ class GroupStates:
         return {each: errors.get(each) if each in topics else None for each in to_delete}
 
     async def _decide(self, group_id: str, operation: Callable[[GroupsState, Decision], T]) -> T:
-        """Run `operation` on the group coordinator, and return its result after its records
-        commit.
+        """Run `operation` on the coordinator of a group, and return its result once the records
+        that it wrote are committed.
         """
         outcome = _Outcome()
 
@@ -243,7 +249,11 @@ class GroupStates:
 
 
 class _Outcome:
-    """An awaitable `Waiter` that can safely be answered after the awaiting task is cancelled."""
+    """Lets a coroutine await the result of a coordinator operation that reports through callbacks.
+
+    Unlike a future, this object still accepts the result after the awaiting task has been
+    cancelled.
+    """
 
     def __init__(self) -> None:
         self._answers: asyncio.Queue[Any] = asyncio.Queue()

@@ -104,10 +104,11 @@ class LedSharePartition:
     # -- sessions ---------------------------------------------------------------------------------
 
     def watch(self, session: ShareSession, topic_partition: TopicIdPartition) -> None:
-        """Register a share session that includes this partition.
+        """Register a share session that fetches from this share partition.
 
-        If the partition's state is already loaded, it will be compared with the share coordinator's
-        copy, because the group's offsets may have been altered since the state was last used.
+        If the partition's delivery state is already loaded, it will be compared with the share
+        coordinator's copy, because the group's offsets may have been altered since the state was
+        last used.
         """
         self.watchers[session] = topic_partition
         self._must_verify = self.state is not None
@@ -125,17 +126,21 @@ class LedSharePartition:
         self._proceed()
 
     def changed(self, _: None) -> None:
-        """Handle new records, a new log start offset or a leadership change on the replica."""
+        """Wake the waiting share fetches after the partition's log has changed, or close the share
+        partition if this broker is no longer the leader.
+        """
         if self.replica.is_leader:
             self._wake()
         else:
             self.close(KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
     def prepare(self) -> SharePartition | None:
-        """Return the share partition's state if records can be acquired now, and None otherwise.
+        """Return the share partition's delivery state if records can be acquired now, and None
+        otherwise.
 
-        If the result is None, waiting fetches are woken when the state becomes ready. If the
-        partition is closed, this method raises the error with which it was closed.
+        This method starts loading or verifying the state if necessary, and waiting fetches are
+        woken when the state is ready. If the share partition is closed, the method raises the error
+        with which it was closed.
         """
         state = self.state
         if state is None:
@@ -158,9 +163,11 @@ class LedSharePartition:
         return None if self._must_verify or self._is_failing else state
 
     def acquired(self, session: ShareSession, has_records: bool, config: DeliveryConfig) -> None:
-        """Update the lock timer and store state changes after a fetch has tried to acquire records.
+        """Store the state changes that a share fetch has made to this share partition.
 
-        If `has_records` is false, the fetch acquired nothing and only marked records as archived.
+        If `has_records` is true, the fetch acquired records, so schedule the expiry of their
+        acquisition locks. Otherwise the fetch at most archived records, so wake the waiting fetches
+        to try again.
         """
         if has_records:
             self._watch_locks(self._parts.age_clock.now_ms() + config.record_lock_duration_ms)
@@ -173,8 +180,9 @@ class LedSharePartition:
     def acknowledge(
         self, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnWritten
     ) -> None:
-        """Apply acknowledgements and call `done` with None once they are stored, or with an error.
+        """Apply a share group member's acknowledgements to this share partition.
 
+        `done` is called with None once the share coordinator has stored them, or with an error.
         Raises INVALID_REQUEST or INVALID_RECORD_STATE, without calling `done`, if the
         acknowledgements are invalid.
         """
@@ -220,7 +228,8 @@ class LedSharePartition:
             self._proceed()
 
     def _store_releases(self) -> None:
-        """Require a check with the share coordinator before the release of records is stored.
+        """If releasing records left unstored changes, check the share partition's epochs with the
+        share coordinator before the next write.
 
         The member that held the records may have left long ago. Since then, the group may have been
         deleted and recreated with a lower state epoch.
@@ -231,9 +240,11 @@ class LedSharePartition:
     # -- the share coordinator --------------------------------------------------------------------
 
     def _proceed(self) -> None:
-        """Send the next request to the share coordinator, if a request is needed.
+        """Send the next request that loads, verifies or stores this share partition's state, unless
+        a request is already in progress.
 
-        Otherwise, close the share partition if no session uses it and no records are acquired.
+        If no request is needed, close the share partition if no share session uses it and no
+        records are acquired.
         """
         while self.state is not None and self.state.given_up:
             logger.warning(_ARCHIVED, *self._names, *_described(self.state.given_up.pop(0)))
@@ -271,7 +282,8 @@ class LedSharePartition:
         )
 
     def _answered(self, take: Callable[..., None], *arguments: Any) -> None:
-        """Handle a response from the share coordinator. The last item of `arguments` is its result.
+        """Handle the share coordinator's result for this share partition, which is the last item of
+        `arguments`.
 
         On success, call `take` with `arguments`. Depending on the error, a failure causes a retry,
         discards the loaded state, or closes the share partition.
@@ -346,10 +358,11 @@ class LedSharePartition:
         return end_offset if found is None else found.offset
 
     def _verified(self, state: SharePartition, summary: Any) -> None:
-        """Unload the state if the coordinator's summary shows that it is out of date.
+        """Discard the share partition's in-memory state if the share coordinator's summary shows
+        that it is out of date.
 
-        The leader has to poll, because it is not notified when a group's offsets are altered or
-        deleted.
+        The partition leader has to poll for this summary, because it is not notified when a group's
+        offsets are altered or deleted.
         """
         self._must_verify = False
         if (
@@ -398,7 +411,9 @@ class LedSharePartition:
     # -- unloading and closing --------------------------------------------------------------------
 
     def _unload(self, error: KafkaError | None = None) -> None:
-        """Discard the share partition's outdated state, so that the next fetch loads it again."""
+        """Discard the share partition's in-memory state, and fail the acknowledgements that are not
+        stored yet. Unless the share partition is closed, the next fetch loads the state again.
+        """
         self.state, self._must_verify = None, False
         if self._lock_timer is not None:
             self._lock_timer.cancel()
@@ -412,7 +427,9 @@ class LedSharePartition:
                 )
 
     def close(self, error: KafkaError) -> None:
-        """Fail the partition's fetches with `error` and discard changes that are not stored."""
+        """Close the share partition, fail its fetches with `error`, and discard the state changes
+        that are not stored yet.
+        """
         if self.error is None:
             self.error = error
             del self._parts.led[self.key]

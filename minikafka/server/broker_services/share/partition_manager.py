@@ -82,7 +82,6 @@ class SharePartitionManager:
     def forget(
         self, session: ShareSession, topic_partition: TopicIdPartition, *, release: bool = False
     ) -> None:
-        """Remove a partition from a session."""
         led = session.remove(topic_partition)
         if led is not None:
             led.unwatch(session, release=release)
@@ -112,7 +111,7 @@ class SharePartitionManager:
         may_renew: bool,
         done: OnWritten,
     ) -> None:
-        """Apply a member's acknowledgements for one partition.
+        """Apply a share group member's acknowledgements for one partition.
 
         `done` is called with None once the acknowledgements are stored, or with an error if they
         fail.

@@ -56,11 +56,11 @@ class _Call:
 
 
 class Persister:
-    """Reads and writes the state of share partitions on their coordinators.
+    """Sends requests to the share coordinators to read and write the state of share partitions.
 
-    Each method calls `done` exactly once with the partition's result, possibly before it returns.
-    If no coordinator is available for ten seconds, the result has an error from
-    `COORDINATOR_UNAVAILABLE_ERRORS`.
+    Each method takes a callback `done` and calls it exactly once with the partition's result,
+    possibly before the method returns. If no coordinator is available for ten seconds, the result
+    has an error from `COORDINATOR_UNAVAILABLE_ERRORS`.
     """
 
     def __init__(
@@ -106,7 +106,9 @@ class Persister:
         leader_epoch: int,
         done: Callable[[read.PartitionResult], None],
     ) -> None:
-        """Read a share partition's state and fence leaders with a lower leader epoch."""
+        """Read a share partition's state from its share coordinator. From then on, the coordinator
+        rejects partition leaders whose epoch is lower than `leader_epoch`.
+        """
         data = read.PartitionData(partition=key.partition, leader_epoch=leader_epoch)
         self._call(ApiKey.READ_SHARE_GROUP_STATE, key, data, done)
 
@@ -116,7 +118,9 @@ class Persister:
         data: write.PartitionData,
         done: Callable[[write.PartitionResult], None],
     ) -> None:
-        """Merge a leader's changes into a share partition's stored state."""
+        """Send a partition leader's changes to the share coordinator, which merges them into the
+        share partition's stored state.
+        """
         self._call(ApiKey.WRITE_SHARE_GROUP_STATE, key, data, done)
 
     def read_summary(
@@ -129,7 +133,6 @@ class Persister:
     def delete(
         self, key: SharePartitionKey, done: Callable[[delete.PartitionResult], None]
     ) -> None:
-        """Delete a share partition's state."""
         data = delete.PartitionData(partition=key.partition)
         self._call(ApiKey.DELETE_SHARE_GROUP_STATE, key, data, done)
 
@@ -162,8 +165,10 @@ class Persister:
             self._take_result(call, results.get((call.key.topic_id, call.key.partition)))
 
     def _take_result(self, call: _Call, result: Any) -> None:
-        """Complete or retry a call to a share coordinator. `result` is None if there was no
-        response.
+        """Pass a share coordinator's result to the caller's callback, or schedule a retry if the
+        error is retriable and time remains.
+
+        `result` is None if the coordinator did not respond.
         """
         if result is None:
             error = KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 
 class StateApi(NamedTuple):
-    """The classes of one API's request and response and of their nested topics and partitions."""
+    """The message classes of one share coordinator API: its request, its response, and their topic
+    and partition entries.
+    """
 
     request: Callable[..., Message]
     topic: Callable[..., Any]
@@ -29,12 +31,16 @@ class StateApi(NamedTuple):
     result: Callable[..., Any]
 
     def failed(self, partition: int, error: KafkaError) -> Any:
-        """Build the error result for one partition."""
+        """Build the entry of a share coordinator's response that reports `error` for one
+        partition.
+        """
         code = int(error.code)
         return self.result(partition=partition, error_code=code, error_message=error.message)
 
     def response_to(self, request: Any, results: Iterable[Any]) -> Message:
-        """Build the response from one result per partition of `request`, in request order."""
+        """Build a share coordinator's response to `request`. `results` must contain one result for
+        each requested partition, in the order of the request.
+        """
         rest = iter(results)
         return self.response(
             results=[

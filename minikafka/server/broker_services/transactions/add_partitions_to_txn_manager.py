@@ -48,7 +48,9 @@ _RETRIABLE = frozenset(
 
 
 class _Verification:
-    """A pending verification of one transaction's partitions, with its callback."""
+    """A partition leader's pending check that partitions are part of a transaction, and the
+    callback that receives the result.
+    """
 
     __slots__ = ("give_up_at", "on_verified", "operation", "partitions", "producer")
 
@@ -67,8 +69,10 @@ class _Verification:
         self.give_up_at = give_up_at
 
     def answer(self, codes: dict[TopicPartition, int]) -> None:
-        """Call the verification's callback with the partitions for which the verification
-        failed.
+        """Report the result of a transaction verification to its callback.
+
+        The callback receives an error for each partition that failed, converted to an error that
+        the producer understands.
         """
         operation = self.operation
         self.on_verified(
@@ -80,14 +84,14 @@ class _Verification:
         )
 
     def fail(self, code: ErrorCode) -> None:
-        """Fail the verification with the same error for all of its partitions."""
         self.answer(dict.fromkeys(self.partitions, int(code)))
 
 
 class AddPartitionsToTxnManager:
-    """Asks transaction coordinators to verify that partitions are part of a transaction.
+    """Asks transaction coordinators to add partitions to a transaction, or to verify that they are
+    part of it.
 
-    The callback of each verification is called exactly once.
+    The callback of each such request is called exactly once.
     """
 
     def __init__(
@@ -113,9 +117,12 @@ class AddPartitionsToTxnManager:
         operation: TransactionSupportedOperation,
         on_verified: OnVerified,
     ) -> None:
-        """Add partitions to a transaction, or verify that they are part of it.
+        """Ask the transaction coordinator to add partitions to a transaction, or to verify that
+        they are part of it.
 
-        See `replication.transaction_verifier` for the contract.
+        `on_verified` receives the error of each partition that failed. Verification always succeeds
+        if `transaction.partition.verification.enable` is false. See also
+        `replication.transaction_verifier`.
         """
         settings = self._settings
         adds = operation is TransactionSupportedOperation.ADD_PARTITION
@@ -134,7 +141,6 @@ class AddPartitionsToTxnManager:
         )
 
     def _is_verification_enabled(self) -> bool:
-        """Return the current value of the setting `transaction.partition.verification.enable`."""
         key = "transaction.partition.verification.enable"
         return bool(self._settings.value(key, self._broker.image))
 
@@ -146,7 +152,9 @@ class AddPartitionsToTxnManager:
         self._requests.add(broker_id, verification)
 
     def _coordinator(self, transactional_id: str) -> int | None:
-        """Return the id of the broker that coordinates the transactional id, or None."""
+        """Return the id of the broker that coordinates a transactional id, or None if no
+        coordinator is available.
+        """
         index = self._coordinators.partition_for(transactional_id)
         if index is None:
             return None

@@ -1,9 +1,9 @@
 """Sends commit and abort markers to every partition of a finished transaction.
 
-The coordinator shard emits `MarkersToWrite` once the decision to commit or abort is in its log. It
-emits them again at every timeout check until all markers are written. The manager sends one
-WriteTxnMarkers request per broker. It retries partitions that have no leader or whose leader
-rejects the marker, and skips partitions of deleted topics.
+The transaction coordinator requests the markers with a `MarkersToWrite` object once the decision to
+commit or abort is in its log. It repeats the request at every timeout check until all markers are
+written. This module sends one WriteTxnMarkers request per broker. It retries partitions that have
+no leader or whose leader rejects the marker, and skips partitions of deleted topics.
 """
 
 from __future__ import annotations
@@ -38,7 +38,9 @@ _FENCING = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_
 
 
 class _PendingMarkers:
-    """The markers of one transaction, and the partitions that have not received them yet."""
+    """The commit or abort markers of one transaction, and the partitions that have not received
+    them yet.
+    """
 
     __slots__ = ("coordinator_epoch", "markers_to_write", "missing")
 
@@ -49,7 +51,7 @@ class _PendingMarkers:
 
 
 class _LeadersMarkers(NamedTuple):
-    """The markers of one transaction that one broker has to write."""
+    """The commit or abort markers of one transaction that one partition leader has to write."""
 
     pending: _PendingMarkers
     partitions: list[TopicPartition]
@@ -58,7 +60,8 @@ class _LeadersMarkers(NamedTuple):
 class TransactionMarkerChannelManager:
     """Sends commit and abort markers to the leaders of a transaction's partitions.
 
-    The manager is a `Waiter`, through which the coordinator shards pass it each `MarkersToWrite`.
+    The transaction coordinator requests markers by calling `answer`, in the same way as it responds
+    to a waiting request.
     """
 
     def __init__(
@@ -79,7 +82,11 @@ class TransactionMarkerChannelManager:
     # -- from the shards --------------------------------------------------------------------------
 
     def answer(self, markers_to_write: MarkersToWrite) -> None:
-        """Start writing a transaction's markers, unless they are already being written."""
+        """Start sending a transaction's commit or abort markers to the partition leaders.
+
+        Do nothing if the markers are already being sent, or if this broker is no longer the
+        transaction's coordinator.
+        """
         epoch = self._coordinators.coordinator_epoch(markers_to_write.transactional_id)
         known = self._pending.get(markers_to_write)
         if epoch is None or (known is not None and known.coordinator_epoch == epoch):
@@ -88,9 +95,10 @@ class TransactionMarkerChannelManager:
         self._send(pending, markers_to_write.partitions)
 
     def fail(self, error: KafkaError) -> None:
-        """Log that a transaction's outcome could not be stored, which delays its markers.
+        """Log that the transaction coordinator could not store a commit or abort, which delays the
+        transaction's markers.
 
-        The coordinator shard will request the markers again.
+        The coordinator will request the markers again.
         """
         logger.info(
             "could not store a transaction's outcome, so its markers are delayed: %s", error
@@ -99,9 +107,10 @@ class TransactionMarkerChannelManager:
     # -- to the leaders ---------------------------------------------------------------------------
 
     def _is_due(self, pending: _PendingMarkers) -> bool:
-        """Return whether the markers should still be sent by this broker.
+        """Return whether this broker should still send a transaction's commit or abort markers.
 
-        If the coordinator has moved, the markers are dropped and the new coordinator sends them.
+        If the transaction coordinator has moved, the markers are dropped and the new coordinator
+        sends them.
         """
         transactional_id = pending.markers_to_write.transactional_id
         epoch = self._coordinators.coordinator_epoch(transactional_id)
@@ -115,8 +124,10 @@ class TransactionMarkerChannelManager:
             del self._pending[pending.markers_to_write]
 
     def _send(self, pending: _PendingMarkers, partitions: Iterable[TopicPartition]) -> None:
-        """Queue a transaction's markers to be sent to the leader of each partition in
-        `partitions`.
+        """Queue a transaction's markers for the leaders of `partitions`, unless the transaction
+        coordinator has moved.
+
+        Partitions without a leader are retried later, and partitions of deleted topics are skipped.
         """
         if not self._is_due(pending):
             return
@@ -213,7 +224,9 @@ class TransactionMarkerChannelManager:
 
 
 class _Completion:
-    """A `Waiter` for the record that marks a transaction as complete."""
+    """Notifies the sender of transaction markers whether the coordinator has stored the record that
+    marks a transaction as complete.
+    """
 
     __slots__ = ("_manager", "_pending")
 

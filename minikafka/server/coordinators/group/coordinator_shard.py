@@ -1,9 +1,9 @@
 """The group coordinator for one partition of `__consumer_offsets`.
 
-Requests and expired timers add records and responses to a `Decision`. `replay` applies records
-while loading and after each append. The handlers for consumer, share and streams groups bypass the
-shard's methods and pass `state` directly to the `consumer`, `share` and `streams` packages, so that
-their code is imported only on first use.
+Each request or expired timer collects its log records and responses in a `Decision` object.
+`replay` applies records while loading and after each append. The request handlers for consumer,
+share and streams groups call the `consumer`, `share` and `streams` packages directly with the
+coordinator's `state`, so that those packages are imported only on first use.
 """
 
 from __future__ import annotations
@@ -60,23 +60,24 @@ class GroupCoordinatorShard:
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Apply a loaded or newly appended record whose timestamp is `wall_ms`."""
         replay.replay(self.state, record, wall_ms)
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Hold a record of an open transaction until the transaction's marker arrives."""
         replay.replay_in_transaction(self.state, producer_id, record)
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """Apply or discard a transaction's pending offsets when its marker arrives."""
         replay.replay_end_transaction(self.state, producer_id, wall_ms, committed=committed)
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Undo the in-memory changes of a decision whose records could not be appended."""
+        """Undo the in-memory changes of a group operation whose records could not be appended to
+        the log.
+        """
         refusals.roll_back(self.state, decision, now)
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """Start the session timers of all members after the shard has been loaded."""
+        """Start the session timers of all group members after the coordinator has loaded its
+        partition.
+        """
         for group in self.state.groups.values():
             for member in group.members.values():
                 self.state.extend_session(group, member, now.monotonic_ms)
@@ -91,11 +92,12 @@ class GroupCoordinatorShard:
     # -- time -------------------------------------------------------------------------------------
 
     def next_deadline_ms(self) -> int | None:
-        """Return the event loop time at which `expire_timers` must next be called, or None."""
         return self.state.timer.next_deadline_ms()
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Handle the earliest expired timer, if there is one."""
+        """Handle the group coordinator's earliest expired timer, such as a session or rebalance
+        timeout, if there is one.
+        """
         state = self.state
         key = state.timer.pop_expired(now.monotonic_ms)
         if key is None:
@@ -126,7 +128,10 @@ class GroupCoordinatorShard:
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
     ) -> None:
-        """Delete expired offsets. Called every `offsets.retention.check.interval.ms`."""
+        """Delete the expired offsets of the groups in `keys`, or of all groups if `keys` is None.
+
+        The coordinator runtime calls this method every `offsets.retention.check.interval.ms`.
+        """
         expiry.expire_offsets(self.state, self.expirable() if keys is None else keys, decision, now)
 
     def on_topics_changed(self, names: Collection[str]) -> None:
@@ -137,7 +142,9 @@ class GroupCoordinatorShard:
         self.state.topics.forget(names)
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Delete the offsets of deleted topics, because new topics may reuse their names."""
+        """Delete the committed offsets of deleted topics, because new topics may reuse their names.
+        Share groups also stop tracking these topics.
+        """
         offset_commits.remove_topics(self.state, names, decision)
         for group in self.state.modern_groups.values():
             decision.records.extend(group.forget_deleted_topics(self.state.topics))
@@ -152,7 +159,6 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Handle a JoinGroup request."""
         joining.join(self.state, request, client, waiter, decision, now)
 
     def sync(
@@ -163,13 +169,11 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Handle a SyncGroup request."""
         syncing.sync(self.state, request, version, waiter, decision, now)
 
     def heartbeat(
         self, request: HeartbeatRequest, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """Handle a Heartbeat request."""
         membership.heartbeat(self.state, request, waiter, decision, now)
 
     def leave(
@@ -180,7 +184,6 @@ class GroupCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Handle a LeaveGroup request."""
         membership.leave(self.state, request, version, waiter, decision, now)
 
     # -- offsets ----------------------------------------------------------------------------------
@@ -211,20 +214,16 @@ class GroupCoordinatorShard:
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, *, require_stable: bool
     ) -> OffsetFetchResponseGroup:
-        """Return one group's committed offsets for an OffsetFetch request."""
         return offset_fetches.fetch(self.state, request, require_stable=require_stable)
 
     # -- groups -----------------------------------------------------------------------------------
 
     def describe(self, group_id: str, version: int) -> DescribedGroup:
-        """Describe one group for a DescribeGroups request."""
         return descriptions.describe(self.state, group_id, version)
 
     def list_groups(self, states: Collection[str], types: Collection[str]) -> Iterator[ListedGroup]:
-        """List this shard's groups for a ListGroups request."""
         return descriptions.list_groups(self.state, states, types)
 
     def delete_group(self, group_id: str, waiter: Waiter, decision: Decision) -> None:
-        """Delete one group for a DeleteGroups request."""
         expiry.delete_group(self.state, group_id, decision)
         decision.answer(waiter, DeletableGroupResult(group_id=group_id))

@@ -21,10 +21,10 @@ _NOT_FOUND_SINCE = 6
 
 
 def describe(state: GroupsState, group_id: str, version: int) -> DescribedGroup:
-    """Describe a classic group.
+    """Build the DescribeGroups entry for a classic group.
 
-    A group that is unknown or not classic has the state Dead. Since v6 it also gets the error
-    GROUP_ID_NOT_FOUND (KIP-1043).
+    A group that is unknown or not classic has the state Dead. Since version 6 of the API, it also
+    gets the error GROUP_ID_NOT_FOUND (KIP-1043).
     """
     group = None if group_id in state.modern_groups else state.groups.get(group_id)
     if group is None:

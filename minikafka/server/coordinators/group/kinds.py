@@ -26,7 +26,8 @@ MODERN_GROUP_RECORDS: Final = _CONSUMER_RECORDS | _SHARE_RECORDS | _STREAMS_RECO
 
 
 def group_type(record_type: int) -> type[ModernGroup[Any]]:
-    """Return the group class that a record type in `MODERN_GROUP_RECORDS` belongs to.
+    """Return the class of the consumer, share or streams group to which a `__consumer_offsets`
+    record type belongs.
 
     The modules of share and streams groups are imported only on first use (ADR 16).
     """

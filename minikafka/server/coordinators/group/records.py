@@ -28,7 +28,9 @@ NO_EXPIRY = -1
 
 
 def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> CoordinatorRecord:
-    """Build the record that stores a group with its members and their assignments."""
+    """Build the `__consumer_offsets` record that stores a classic group with its members and their
+    assignments.
+    """
     return CoordinatorRecord(
         GroupMetadataKey(group=group.group_id),
         GroupMetadataValue(
@@ -56,7 +58,6 @@ def group_metadata(group: ClassicGroup, assignments: Mapping[str, bytes]) -> Coo
 
 
 def empty_group_metadata(group: ClassicGroup) -> CoordinatorRecord:
-    """Build the record that stores a group without members."""
     return CoordinatorRecord(
         GroupMetadataKey(group=group.group_id),
         GroupMetadataValue(
@@ -71,14 +72,12 @@ def empty_group_metadata(group: ClassicGroup) -> CoordinatorRecord:
 
 
 def group_tombstone(group_id: str) -> CoordinatorRecord:
-    """Build the tombstone that deletes a classic group."""
     return CoordinatorRecord(GroupMetadataKey(group=group_id), None)
 
 
 def offset_commit(
     group_id: str, topic: str, partition: int, value: OffsetCommitValue
 ) -> CoordinatorRecord:
-    """Build the record that stores a committed offset."""
     version = OFFSET_COMMIT_VERSION
     if value.expire_timestamp != NO_EXPIRY:
         version = OFFSET_COMMIT_VERSION_WITH_EXPIRY
@@ -88,7 +87,6 @@ def offset_commit(
 
 
 def offset_tombstone(group_id: str, topic: str, partition: int) -> CoordinatorRecord:
-    """Build the tombstone that deletes a committed offset."""
     return CoordinatorRecord(
         OffsetCommitKey(group=group_id, topic=topic, partition=partition), None
     )

@@ -1,8 +1,8 @@
-"""Undoes the in-memory changes of a decision whose records could not be appended.
+"""Undoes the in-memory changes of a group operation whose records could not be appended to the log.
 
-A modern group changes only through records, so it needs no rollback, and `modern.timers` retries
-any removals. A classic group is changed in memory before the append. It keeps those changes, unless
-the rejected records would have created the group.
+Consumer, share and streams groups change only through records, so they need no rollback, and
+`modern.timers` retries the removal of timed-out members. A classic group is changed in memory
+before the append. It keeps those changes, unless the rejected records would have created the group.
 """
 
 from __future__ import annotations
@@ -25,10 +25,11 @@ _UNRECORDED_GENERATION = 0
 
 
 def roll_back(state: GroupsState, decision: Decision, now: CurrentTime) -> None:
-    """Undo the in-memory changes of a decision whose records could not be appended to the log.
+    """Undo the in-memory changes of a group operation whose records could not be appended to the
+    log.
 
-    If this discards a group, the requests that were waiting for the group are added to the
-    decision's answers. The runtime then fails all of those answers.
+    If this discards a group, the group's pending JoinGroup and SyncGroup requests are added to
+    `decision.answers`. The coordinator runtime then fails every request in that list.
     """
     for record in decision.records:
         key: Any = record.key
@@ -51,7 +52,9 @@ def _is_first(value: object) -> bool:
 
 
 def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None:
-    """Discard a classic group whose first record was never written."""
+    """Discard a classic group because the log record that would have created it could not be
+    written.
+    """
     del state.groups[group.group_id]
     modern = state.modern_groups.get(group.group_id)
     watched = () if modern is None else modern.members
@@ -65,9 +68,11 @@ def _forget(state: GroupsState, group: ClassicGroup, decision: Decision) -> None
 
 
 def _restore_classic_group(state: GroupsState, group: ClassicGroup, now: CurrentTime) -> None:
-    """Restore a classic group after the records that delete or upgrade it could not be appended.
+    """Restart a classic group's timers after the records that delete or upgrade the group could not
+    be appended.
 
-    The restored group has no pending requests, because the failed decision already answers them.
+    The group's pending JoinGroup and SyncGroup requests are dropped, because the failed operation
+    already responds to them.
     """
     for member in group.members.values():
         group.take_join(member)

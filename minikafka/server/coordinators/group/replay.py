@@ -1,4 +1,6 @@
-"""Applies `__consumer_offsets` records to the state, while loading and after each append."""
+"""Applies `__consumer_offsets` records to the group coordinator's state, while the coordinator
+loads and after each append.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ if TYPE_CHECKING:
 
 
 def replay(state: GroupsState, record: CoordinatorRecord, wall_ms: int) -> None:
-    """Apply one record whose timestamp is `wall_ms`."""
+    """Apply one `__consumer_offsets` record to the group coordinator's state. `wall_ms` is the
+    record's timestamp.
+    """
     key, value = record.key, record.value
     if isinstance(key, (OffsetCommitKey, LegacyOffsetCommitKey)):
         if state.pending_offsets:
@@ -61,17 +65,20 @@ def _replay_modern_group(state: GroupsState, record: CoordinatorRecord) -> None:
 def _supersede_pending(
     state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommitKey, *, is_deletion: bool
 ) -> None:
-    """Make sure that older offsets in open transactions cannot overwrite a partition's new record.
+    """Prevent open transactions from overwriting a consumer offset that has just been committed or
+    deleted.
 
-    The older offsets are discarded if the new record is a deletion, and marked as superseded
-    otherwise.
+    The transactions' older offsets for the partition are discarded after a deletion, and marked as
+    superseded after a commit.
     """
     supersede = state.pending_offsets.remove if is_deletion else state.pending_offsets.supersede
     supersede(key.group, (key.topic, key.partition))
 
 
 def replay_in_transaction(state: GroupsState, producer_id: int, record: CoordinatorRecord) -> None:
-    """Hold a transactional offset until its marker arrives, and create its group if necessary."""
+    """Keep a consumer offset that a transaction has written pending until the transaction commits
+    or aborts. Create the offset's group if it does not exist.
+    """
     key, value = record.key, record.value
     if isinstance(key, OffsetCommitKey) and isinstance(value, OffsetCommitValue):
         state.pending_offsets.add(producer_id, key.group, (key.topic, key.partition), record)
@@ -124,12 +131,13 @@ def _forget_offset(state: GroupsState, key: OffsetCommitKey | LegacyOffsetCommit
 
 
 def restore(group: ClassicGroup, value: GroupMetadataValue) -> None:
-    """Update a classic group from its metadata record.
+    """Update a classic group from its metadata record in `__consumer_offsets`.
 
-    A live group already matches the record except for its assignments and state. Its members keep
-    their pending requests and all their protocols, although the record has only the selected
-    protocol. A record without members changes the membership only if it starts a new generation,
-    because a member may join before the group's first record is replayed.
+    If this coordinator has just written the record, the group already matches it except for the
+    assignments and the state. Existing members keep their pending requests and all their protocols,
+    although the record has only the selected protocol. A record without members changes the
+    membership only if it starts a new generation, because a member may join before the group's
+    first record is replayed.
     """
     begins = value.generation > group.generation
     group.generation = max(group.generation, value.generation)

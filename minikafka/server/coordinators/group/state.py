@@ -1,4 +1,6 @@
-"""The state of one group coordinator shard: its groups, their offsets and their timers."""
+"""The groups, offsets and timers that the group coordinator keeps for one partition of
+`__consumer_offsets`.
+"""
 
 from __future__ import annotations
 
@@ -47,10 +49,10 @@ join.
 
 
 class GroupsState:
-    """The mutable state of one `GroupCoordinatorShard`.
+    """The group coordinator's in-memory state for one partition of `__consumer_offsets`.
 
-    A group id is either in `groups`, which holds classic groups, or in `modern_groups`. Offsets are
-    stored in the same way for both.
+    `groups` holds the classic groups, and `modern_groups` holds the consumer, share and streams
+    groups. A group id is in only one of the two. Offsets are stored in the same way for both.
     """
 
     __slots__ = (
@@ -119,7 +121,6 @@ class GroupsState:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, reason)
 
     def has(self, group_id: str) -> bool:
-        """Return whether a group of any kind has this id."""
         return group_id in self.groups or group_id in self.modern_groups
 
     def forget_modern_group(self, group_id: str) -> None:

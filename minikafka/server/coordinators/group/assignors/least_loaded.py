@@ -1,4 +1,6 @@
-"""Finds the least loaded member, for assignors that assign one item at a time."""
+"""Finds the group member with the fewest partitions or tasks, for assignors that assign them one at
+a time.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +9,20 @@ from heapq import heapify, heappop, heappush
 
 
 class LeastLoaded:
-    """A heap of members ordered by load. Ties go to the member that was listed first."""
+    """A heap of group members, ordered by how many partitions or tasks they have. Ties go to the
+    member that was listed first.
+    """
 
     def __init__(self, loads: Iterable[tuple[str, int]]) -> None:
-        """Build the heap from `loads`, which contains (member id, initial load) pairs."""
         self._heap = [(load, rank, member_id) for rank, (member_id, load) in enumerate(loads)]
         heapify(self._heap)
 
     def take(self, fits: Callable[[str], bool] = lambda _: True) -> str:
-        """Return the least loaded member for which `fits` is true, and add one to that member's
-        load.
+        """Return the id of the group member that should receive the next partition or task, and add
+        one to that member's load.
 
-        `fits` must be true for at least one member.
+        The result is the least loaded member that the predicate `fits` accepts. `fits` must accept
+        at least one member.
         """
         passed = []
         while not fits(self._heap[0][2]):

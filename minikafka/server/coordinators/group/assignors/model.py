@@ -1,4 +1,4 @@
-"""The input and output types of the assignors."""
+"""The input and output types of the group coordinator's partition assignors."""
 
 from __future__ import annotations
 

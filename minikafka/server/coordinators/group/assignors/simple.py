@@ -20,7 +20,9 @@ Partition: TypeAlias = tuple[UUID, int]
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int]]) -> Assignment:
-    """Distribute the partitions listed in `topics` among the subscribers."""
+    """Assign the partitions in `topics` to the members of a share group. Several members may get
+    the same partition.
+    """
     members = sorted(subscribers, key=lambda member: member.member_id)
     wanted = {each.member_id: frozenset(topics.keys() & set(each.topic_ids)) for each in members}
     readers = [member for member in members if wanted[member.member_id]]
@@ -44,7 +46,9 @@ def assign(subscribers: Sequence[Subscriber], topics: Mapping[UUID, Sequence[int
 def _spread(
     members: Sequence[Subscriber], topic_ids: Sequence[UUID], partitions: Sequence[Partition]
 ) -> dict[Partition, list[str]]:
-    """Choose the members that read each partition, and return their ids by partition."""
+    """Choose the share group members that read each partition, and return their ids by
+    partition.
+    """
     if not partitions:
         return {}
     reader_count = -(-len(members) // len(partitions))

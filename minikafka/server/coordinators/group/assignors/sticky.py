@@ -35,7 +35,11 @@ Threads: TypeAlias = Mapping[str, StreamThread]
 def assign(
     members: Threads, tasks: Collection[Task], stateful: Collection[Task], standby_count: int
 ) -> Threads:
-    """Compute the next target assignment. `stateful` lists the tasks that have a changelog."""
+    """Assign active and standby tasks to the members of a streams group, and return each member's
+    new tasks.
+
+    Only the tasks in `stateful`, which have a changelog topic, get standbys.
+    """
     before = dict(sorted(members.items()))
     after = {member_id: StreamThread(each.process_id, [], []) for member_id, each in before.items()}
     if after:
@@ -93,11 +97,11 @@ def _assign_standbys(before: Threads, after: Threads, tasks: Sequence[Task], wan
 
 
 def _loads(members: Threads) -> Iterable[tuple[str, int]]:
-    """Return (member id, task count) pairs, in the order that decides between equally loaded
-    members.
+    """Return a (member id, task count) pair for each member of a streams group.
 
-    The order alternates between the client processes, in proportion to their numbers of members.
-    Within a process, the members with the most tasks come first.
+    The assignor uses the order of the pairs to break ties between equally loaded members. The order
+    alternates between the client processes, in proportion to their numbers of members. Within a
+    process, the members with the most tasks come first.
     """
     loads = {key: len(each.active) + len(each.standby) for key, each in members.items()}
     sizes = Counter(each.process_id for each in members.values())

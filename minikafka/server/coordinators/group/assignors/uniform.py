@@ -25,7 +25,9 @@ Topics: TypeAlias = Mapping[UUID, SubscribedTopic]
 
 
 def assign(subscribers: Sequence[Subscriber], topics: Topics) -> Assignment:
-    """Distribute the partitions of `topics` evenly, ignoring subscriptions to other topics."""
+    """Distribute the partitions of `topics` evenly among the consumer group members that subscribe
+    to them. Subscriptions to other topics are ignored.
+    """
     members = sorted(subscribers, key=lambda subscriber: subscriber.member_id)
     wanted = [frozenset(topics.keys() & set(member.topic_ids)) for member in members]
     if not members or not any(wanted):
@@ -48,7 +50,9 @@ def _by_topic(partitions: list[Partition]) -> dict[UUID, list[int]]:
 
 
 def _retainable(member: Subscriber, topics: Topics, wanted: frozenset[UUID]) -> Iterator[Partition]:
-    """Yield the partitions of a member's previous target that it can keep, in ascending order."""
+    """Yield the partitions of a member's previous target assignment that still exist and that it
+    still subscribes to, in ascending order.
+    """
     for topic_id in sorted(member.assigned.keys() & wanted):
         for index in sorted(member.assigned[topic_id]):
             if index < topics[topic_id].partition_count:
@@ -110,8 +114,8 @@ def _fill_by_rack(
     free: dict[Partition, None],
     quota: int,
 ) -> None:
-    """Give each member unassigned partitions that have a replica in its rack, up to its fair
-    share.
+    """Give each group member unassigned partitions that have a replica in the member's rack, until
+    it has `quota` partitions or no such partition is left.
     """
     by_rack: dict[str, list[Partition]] = {}
     for partition in reversed(free):
@@ -131,7 +135,7 @@ def _fill_by_rack(
 
 
 class _HeterogeneousAssignor:
-    """Assigns partitions to members with different subscriptions, tracking members by index."""
+    """Assigns partitions to the members of a consumer group whose subscriptions differ."""
 
     def __init__(
         self, members: Sequence[Subscriber], topics: Topics, wanted: Sequence[frozenset[UUID]]
@@ -150,7 +154,9 @@ class _HeterogeneousAssignor:
                     self._give(number, *partition)
 
     def assign(self) -> list[list[Partition]]:
-        """Distribute the unassigned partitions and then even out the members' loads."""
+        """Assign the unassigned partitions, even out the members' partition counts, and return each
+        member's partitions.
+        """
         # Topics with few subscribers come first, because they leave the least choice.
         topic_ids = sorted(self._subscribers, key=lambda each: (len(self._subscribers[each]), each))
         for topic_id in topic_ids:

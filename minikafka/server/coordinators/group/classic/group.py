@@ -35,7 +35,10 @@ class GroupState(Enum):
 
 
 class ClassicGroup:
-    """A classic group. `timestamp` is the wall clock time of its last state change, in ms."""
+    """A group that uses the classic rebalance protocol (JoinGroup and SyncGroup).
+
+    `timestamp` is the wall clock time of the group's last state change, in milliseconds.
+    """
 
     __slots__ = (
         "_supporters",
@@ -87,29 +90,34 @@ class ClassicGroup:
     # -- states -----------------------------------------------------------------------------------
 
     def enter(self, state: GroupState, wall_ms: int) -> None:
-        """Change the group's state and record the time of the change."""
         self.state = state
         self.timestamp = wall_ms
 
     @property
     def is_preparing(self) -> bool:
-        """Whether the coordinator is waiting for the members to rejoin."""
+        """Whether the group is in the PreparingRebalance state, in which the coordinator waits for
+        the members to rejoin.
+        """
         return self.state is GroupState.PREPARING_REBALANCE
 
     @property
     def has_all_members_joined(self) -> bool:
-        """Whether every member has a pending JoinGroup and no new member is about to join."""
+        """Whether every member of the group has a pending JoinGroup request, and no client that was
+        given a member id has yet to join.
+        """
         return self.joined_count == len(self.members) and not self.pending_join_members
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The longest rebalance timeout of any member."""
+        """The longest rebalance timeout of any member of the group."""
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     # -- members ----------------------------------------------------------------------------------
 
     def add(self, member: Member, protocol_type: str) -> None:
-        """Add a member. The first member becomes the leader and sets the protocol type."""
+        """Add a member to the classic group. The first member becomes the group leader and sets the
+        protocol type.
+        """
         if not self.members:
             self.protocol_type = protocol_type
         if self.leader is None:
@@ -121,9 +129,10 @@ class ClassicGroup:
         self._count(member.protocols, 1)
 
     def remove(self, member_id: str) -> Member | None:
-        """Remove a member and return it, if it exists.
+        """Remove a member from the classic group and return it, or return None if there is no such
+        member.
 
-        The caller must answer the member's pending JoinGroup and SyncGroup requests.
+        The caller must respond to the member's pending JoinGroup and SyncGroup requests.
         """
         self.pending_join_members.pop(member_id, None)
         self.pending_sync_members.pop(member_id, None)
@@ -161,7 +170,6 @@ class ClassicGroup:
         member.member_id = member_id
 
     def set_protocols(self, member: Member, protocols: Protocols) -> None:
-        """Replace the protocols that a rejoining member supports."""
         self._count(member.protocols, -1)
         member.protocols = protocols
         self._count(protocols, 1)
@@ -187,7 +195,7 @@ class ClassicGroup:
                     yield waiter
 
     def check_member(self, member_id: str, instance_id: str | None) -> Member:
-        """Return the member that a request identifies.
+        """Return the group member with the given member id and instance id.
 
         Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
         id now belongs to another member.
@@ -215,12 +223,16 @@ class ClassicGroup:
             self._supporters[name] = self._supporters.get(name, 0) + by
 
     def candidate_protocols(self) -> set[str]:
-        """Return the protocols that every member supports."""
+        """Return the names of the assignment protocols that every member of the group supports."""
         member_count = len(self.members)
         return {name for name, supporters in self._supporters.items() if supporters == member_count}
 
     def supports_protocols(self, protocol_type: str, names: Iterable[str]) -> bool:
-        """Return whether a member with this protocol type and these protocols can join."""
+        """Return whether a client's protocols allow it to join the classic group.
+
+        The client must have the group's protocol type and a protocol that all members support. An
+        empty group accepts any client that names a protocol type and at least one protocol.
+        """
         if not self.members:
             return bool(protocol_type) and any(True for _ in names)
         return self.protocol_type == protocol_type and not self.candidate_protocols().isdisjoint(
@@ -228,7 +240,9 @@ class ClassicGroup:
         )
 
     def select_protocol(self) -> str:
-        """Return the protocol that most members prefer among those that all members support."""
+        """Return the assignment protocol that most group members prefer among those that all
+        members support.
+        """
         candidates = self.candidate_protocols()
         votes: dict[str, int] = {}
         for member in self.members.values():
@@ -239,7 +253,9 @@ class ClassicGroup:
     # -- generations ------------------------------------------------------------------------------
 
     def begin_generation(self, wall_ms: int) -> None:
-        """Start the next generation with the current members."""
+        """Start the classic group's next generation, and select its protocol. The group enters
+        CompletingRebalance, or Empty if it has no members.
+        """
         self.generation += 1
         self.pending_sync_members = {}
         self.is_initial_rebalance = False
@@ -267,7 +283,11 @@ class ClassicGroup:
         return self._topics
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Return whether any member of the group may be consuming `topic`."""
+        """Return whether any member of the group may be consuming `topic`.
+
+        The result is true if the subscriptions are unknown, and always false if the group's
+        protocol type is not `consumer`.
+        """
         if self.protocol_type != CONSUMER_PROTOCOL_TYPE:
             return False
         return self._topics is None or topic in self._topics

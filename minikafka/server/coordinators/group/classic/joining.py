@@ -121,9 +121,10 @@ def _refused(code: ErrorCode, member_id: str = "") -> JoinGroupResponse:
 
 
 def _accepts_joining_member(group: ClassicGroup, member_id: str, max_size: int) -> bool:
-    """Return whether `group.max.size` allows the member to join.
+    """Return whether `group.max.size` allows a member to join a classic group.
 
-    During a rebalance, only the members that have already rejoined are counted.
+    While the group waits for its members to rejoin, only those that have already rejoined are
+    counted.
     """
     member = group.members.get(member_id)
     if group.state is GroupState.EMPTY:
@@ -177,7 +178,11 @@ def _add_member(attempt: JoinAttempt, member_id: str) -> None:
 
 
 def _rejoin(attempt: JoinAttempt) -> None:
-    """Handle a JoinGroup from an existing member, which is rebalancing or retrying."""
+    """Handle a JoinGroup request from an existing member of a classic group.
+
+    A request that only repeats an earlier one receives the current generation. Any other request
+    starts a rebalance or takes part in the current one.
+    """
     group = attempt.group
     member = group.check_member(attempt.request.member_id, attempt.request.group_instance_id)
     unchanged = member.protocols == attempt.protocols

@@ -72,12 +72,13 @@ class Member:
         self.sync_waiter: Waiter | None = None
 
     def metadata(self, protocol: str | None) -> bytes:
-        """Return the member's metadata for `protocol`, or empty bytes if it is not supported."""
+        """Return the metadata that the member sent for `protocol` in JoinGroup, or empty bytes if
+        the member does not support that protocol.
+        """
         for name, metadata in self.protocols:
             if name == protocol:
                 return metadata
         return b""
 
     def vote(self, candidates: Collection[str]) -> str:
-        """Return the member's preferred protocol among `candidates`."""
         return next(name for name, _ in self.protocols if name in candidates)

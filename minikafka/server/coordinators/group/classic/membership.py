@@ -34,7 +34,8 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a Heartbeat request.
+    """Handle a Heartbeat request by extending the member's session. During a rebalance, the
+    response asks the member to rejoin.
 
     Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     """
@@ -61,7 +62,9 @@ def leave(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a LeaveGroup request. Errors are reported per member since v3."""
+    """Handle a LeaveGroup request by removing the listed members from their group. Since version 3
+    of the API, errors are reported per member.
+    """
     wanted = request.members
     if version < _BATCHED_LEAVE_SINCE:
         wanted = [MemberIdentity(member_id=request.member_id)]
@@ -109,7 +112,6 @@ def _leave(
 
 
 def _leave_error(group: ClassicGroup, member_id: str, instance_id: str | None) -> ErrorCode | None:
-    """Return the error that prevents a member from leaving, or None if it may leave."""
     owner = None if instance_id is None else group.static_members.get(instance_id)
     if instance_id is not None and owner is not None and owner != member_id:
         return ErrorCode.FENCED_INSTANCE_ID
@@ -121,7 +123,11 @@ def _leave_error(group: ClassicGroup, member_id: str, instance_id: str | None) -
 def remove_member(
     state: GroupsState, group: ClassicGroup, member_id: str, decision: Decision
 ) -> None:
-    """Remove a member or pending member and fail its pending requests with UNKNOWN_MEMBER_ID."""
+    """Remove a member from a classic group, and fail its pending JoinGroup and SyncGroup requests
+    with UNKNOWN_MEMBER_ID.
+
+    `member_id` may also belong to a client that was given an id but has not joined yet.
+    """
     state.end_session(group, member_id)
     member = group.remove(member_id)
     if member is None:
@@ -138,7 +144,9 @@ def remove_member(
 def rebalance_after_leave(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Start or continue a rebalance so that the remaining members take over the partitions."""
+    """Start or continue a rebalance after members have left a classic group, unless the group is in
+    the Empty state.
+    """
     if group.state is not GroupState.EMPTY:
         rebalance.prepare_rebalance_or_complete_join(state, group, decision, now)
 
@@ -146,7 +154,11 @@ def rebalance_after_leave(
 def expire_session(
     state: GroupsState, group: ClassicGroup, member_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Remove a member that has sent no heartbeat within its session timeout."""
+    """Remove a member whose session has timed out from a classic group, and rebalance the group.
+
+    A member that is waiting for a JoinGroup or SyncGroup response is kept, unless it is joining for
+    the first time.
+    """
     member = group.members.get(member_id)
     if member is None:
         if member_id in group.pending_join_members:

@@ -26,10 +26,11 @@ if TYPE_CHECKING:
 def prepare_rebalance_or_complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Start a rebalance after a membership change, or complete the rebalance in progress.
+    """Start a rebalance of a classic group, or advance the rebalance that is in progress.
 
-    A rebalance in progress is completed if all members have joined. The first rebalance of an empty
-    group waits for `group.initial.rebalance.delay.ms`, so that more members can join.
+    If all members have joined, their JoinGroup requests are completed. The exception is the first
+    rebalance of an empty group, which waits for `group.initial.rebalance.delay.ms` so that more
+    members can join.
     """
     if not group.is_preparing:
         prepare(state, group, decision, now)
@@ -38,7 +39,7 @@ def prepare_rebalance_or_complete_join(
 
 
 def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime) -> None:
-    """Start a rebalance.
+    """Start a rebalance of a classic group.
 
     Members that are waiting for an assignment get REBALANCE_IN_PROGRESS immediately. The other
     members get that error with their next heartbeat.
@@ -64,9 +65,11 @@ def prepare(state: GroupsState, group: ClassicGroup, decision: Decision, now: Cu
 def expire_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Complete the join phase when its deadline passes.
+    """Stop waiting for JoinGroup requests when a classic group's rebalance deadline passes, and
+    start the next generation.
 
-    In a group's first rebalance, the deadline is extended instead if new members have joined.
+    In the group's first rebalance, the deadline is extended instead if new members have joined, up
+    to the rebalance timeout.
     """
     if not group.is_preparing:
         return
@@ -93,9 +96,10 @@ def _complete_or_wait(
 def complete_join(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Start the next generation with the members that have rejoined.
+    """Start the next generation of a classic group, and respond to the pending JoinGroup requests.
 
-    Static members stay in the group even if they have not rejoined, because they may be restarting.
+    Dynamic members that have not rejoined are removed. Static members stay, because they may be
+    restarting. If only such absent static members are left, the group keeps waiting instead.
     """
     state.timer.cancel((JOIN, group.group_id))
     for member in list(group.members.values()):
@@ -140,7 +144,9 @@ def _leader_has_joined(group: ClassicGroup) -> bool:
 def join_response(
     group: ClassicGroup, member: Member, *, skip_assignment: bool = False
 ) -> JoinGroupResponse:
-    """Build a member's JoinGroup response. Only the leader receives the list of members."""
+    """Build the JoinGroup response for a member of a classic group. Only the group leader receives
+    the list of members.
+    """
     return JoinGroupResponse(
         generation_id=group.generation,
         protocol_type=group.protocol_type,
@@ -153,7 +159,9 @@ def join_response(
 
 
 def _members_for_leader(group: ClassicGroup) -> list[JoinGroupResponseMember]:
-    """Return every member's protocol metadata, from which the leader computes the assignment."""
+    """Return the member list for the group leader's JoinGroup response. It contains each member's
+    protocol metadata, from which the leader computes the assignment.
+    """
     return [
         JoinGroupResponseMember(
             member_id=member.member_id,
@@ -165,7 +173,6 @@ def _members_for_leader(group: ClassicGroup) -> list[JoinGroupResponseMember]:
 
 
 def sync_response(group: ClassicGroup, assignment: bytes) -> SyncGroupResponse:
-    """Build a SyncGroup response with one member's assignment."""
     return SyncGroupResponse(
         protocol_type=group.protocol_type, protocol_name=group.protocol, assignment=assignment
     )
@@ -178,7 +185,9 @@ def propagate_assignment_error(
     now: CurrentTime,
     error: ErrorCode,
 ) -> None:
-    """Clear all assignments and fail the pending SyncGroup requests with `error`."""
+    """Clear the assignments of a classic group's members, and fail their pending SyncGroup requests
+    with `error`.
+    """
     for member in group.members.values():
         member.assignment = b""
         waiter, member.sync_waiter = member.sync_waiter, None
@@ -190,7 +199,9 @@ def propagate_assignment_error(
 def expire_pending_syncs(
     state: GroupsState, group: ClassicGroup, decision: Decision, now: CurrentTime
 ) -> None:
-    """Remove the members that joined but sent no SyncGroup in time, and start a rebalance."""
+    """Remove the members of a classic group that sent no SyncGroup request in time. If there are
+    any, start a rebalance.
+    """
     if group.state not in (GroupState.COMPLETING_REBALANCE, GroupState.STABLE):
         return
     if not group.pending_sync_members:

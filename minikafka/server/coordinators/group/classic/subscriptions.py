@@ -24,7 +24,9 @@ _HIGHEST_KNOWN = 3
 
 
 def read_subscription(metadata: bytes) -> ConsumerProtocolSubscription | None:
-    """Decode a member's subscription. Return None if it is malformed."""
+    """Decode the consumer subscription in a member's JoinGroup metadata. Return None if it is
+    malformed.
+    """
     try:
         known = _version(metadata)
         if known < 0:
@@ -41,7 +43,9 @@ def _version(data: bytes) -> int:
 
 
 def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
-    """Return the topics of all subscriptions, or None if any subscription is malformed."""
+    """Return all topics that the given encoded consumer subscriptions name, or None if any
+    subscription is malformed.
+    """
     topics: set[str] = set()
     for metadata in metadatas:
         subscription = read_subscription(metadata)
@@ -52,7 +56,7 @@ def subscribed_topics(metadatas: Iterable[bytes]) -> frozenset[str] | None:
 
 
 def read_assignment(assignment: bytes) -> dict[str, list[int]]:
-    """Decode an assignment into partitions by topic.
+    """Decode a consumer's assignment from SyncGroup, and return its partitions by topic.
 
     An empty or malformed assignment has no partitions, because a consumer could not use it either.
     """
@@ -67,7 +71,9 @@ def read_assignment(assignment: bytes) -> dict[str, list[int]]:
 
 
 def write_assignment(partitions: Mapping[str, Iterable[int]], metadata: bytes) -> bytes:
-    """Encode an assignment in the same protocol version as the member's `metadata`."""
+    """Encode a consumer's partitions for a SyncGroup response, in the same format version as the
+    encoded subscription `metadata`.
+    """
     version = _version(metadata)
     assigned = [
         TopicPartition(topic=topic, partitions=sorted(indexes))

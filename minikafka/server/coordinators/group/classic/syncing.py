@@ -29,7 +29,8 @@ def sync(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a SyncGroup request.
+    """Handle a SyncGroup request. The member receives its assignment once the group leader has sent
+    the assignments.
 
     Raises ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS
     or FENCED_INSTANCE_ID.
@@ -79,9 +80,10 @@ def _propagate_assignment(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Send each member that waits for a SyncGroup response its assignment.
+    """Respond to the pending SyncGroup requests of a classic group with each member's assignment.
 
-    The group becomes stable when the record that stores the assignments is replayed.
+    The group becomes stable later, when the coordinator applies the log record that stores the
+    assignments.
     """
     for member in group.members.values():
         waiter, member.sync_waiter = member.sync_waiter, None

@@ -1,4 +1,4 @@
-"""Consumer groups (KIP-848), the kind of modern group in which each partition has one reader.
+"""Consumer groups (KIP-848), in which the coordinator assigns each partition to one member.
 
 `heartbeat` updates a member through `membership`. `topic_patterns` resolves regular expression
 subscriptions, and `assignment` computes the target assignment. `classic_members` supports members

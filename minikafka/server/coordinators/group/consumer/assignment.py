@@ -40,7 +40,9 @@ def preferred_assignor(group: ConsumerGroup, offered: Sequence[str]) -> str:
 def assign(
     draft: GroupDraft[ConsumerGroup], topics: TopicsView, assignor: str, now: CurrentTime
 ) -> None:
-    """Compute and record the target assignment for the current group epoch."""
+    """Run the named assignor on a consumer group, and record the result as the target assignment of
+    the current group epoch.
+    """
     group = draft.group
     ids = topics.ids(group.all_subscribed_topics())
     subscribers = [

@@ -53,9 +53,11 @@ def join(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a JoinGroup request without waiting for other members.
+    """Handle a JoinGroup request from a classic protocol client that joins a KIP-848 consumer
+    group.
 
-    Raises INCONSISTENT_GROUP_PROTOCOL or GROUP_MAX_SIZE_REACHED.
+    The coordinator responds without waiting for other members. Raises INCONSISTENT_GROUP_PROTOCOL
+    or GROUP_MAX_SIZE_REACHED.
     """
     membership.require_capacity(state, group, request.member_id, request.group_instance_id)
     subscription = _subscription(group, request)
@@ -104,9 +106,10 @@ def join(
 
 
 def _subscription(group: ConsumerGroup, request: JoinGroupRequest) -> ConsumerProtocolSubscription:
-    """Decode a joining member's subscription.
+    """Decode the subscription in a JoinGroup request to a KIP-848 consumer group.
 
-    Raises INCONSISTENT_GROUP_PROTOCOL if the member's protocols are incompatible with the group.
+    Raises INCONSISTENT_GROUP_PROTOCOL if the subscription is invalid or the client shares no
+    protocol with the group's classic members.
     """
     subscription = None
     if request.protocol_type == CONSUMER_PROTOCOL_TYPE and request.protocols:
@@ -148,7 +151,7 @@ def _metadata(
 def _check_member(
     group: ConsumerGroup, member_id: str, instance_id: str | None, generation: int
 ) -> ConsumerMember:
-    """Return the classic member that a request identifies.
+    """Look up a consumer group member that uses the classic protocol, and check its generation.
 
     Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     """
@@ -163,7 +166,9 @@ def _check_member(
 def _must_join_again(
     state: GroupsState, group: ConsumerGroup, member: ConsumerMember, now: CurrentTime
 ) -> bool:
-    """Return whether the member must rejoin to receive a new assignment or epoch."""
+    """Return whether a classic protocol member of a consumer group must send JoinGroup again to
+    receive a new assignment or epoch.
+    """
     if member.assignment.epoch < group.assignment_epoch:
         return True
     if target_assignment.is_due(state, group, now):
@@ -186,7 +191,7 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Handle a classic member's Heartbeat request.
+    """Handle a Heartbeat request from a classic protocol member of a KIP-848 consumer group.
 
     Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     """
@@ -255,10 +260,10 @@ def leave(
     decision: Decision,
     now: CurrentTime,
 ) -> list[MemberResponse]:
-    """Handle a LeaveGroup request by removing all listed members in one step.
+    """Handle a LeaveGroup request for a KIP-848 consumer group, and return the result for each
+    listed member.
 
-    The members may use the classic protocol or the consumer protocol. Each member gets its own
-    result.
+    The members are removed together. They may use the classic protocol or the consumer protocol.
     """
     results: list[MemberResponse] = []
     leaving: dict[str, None] = {}
@@ -279,7 +284,8 @@ def leave(
 
 
 def _leaving_member(group: ConsumerGroup, identity: MemberIdentity) -> str:
-    """Return the id of a leaving member. A static member may be named by instance id only.
+    """Return the member id for one entry of a LeaveGroup request. The entry may identify a static
+    member by its instance id alone.
 
     Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
     """

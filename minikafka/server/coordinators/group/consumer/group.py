@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember]):
-    """A modern group that also supports static members and regular expression subscriptions."""
+    """The coordinator's state of a consumer group (KIP-848), including its static members and
+    regular expression subscriptions.
+    """
 
     __slots__ = ("patterns", "static_members")
 
@@ -38,15 +40,16 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         self.static_members: dict[str, str] = {}
         """The member id of each static member, by instance id."""
         self.patterns: dict[str, ConsumerGroupRegularExpressionValue] = {}
-        """The topics that match each subscribed pattern. Unresolved patterns have no entry."""
+        """The topics that match each regular expression that a member subscribes to. An expression
+        has no entry until it has been matched against the topic names.
+        """
 
     def static_member(self, instance_id: str) -> ConsumerMember | None:
-        """Return the member with this instance id, or None."""
         member_id = self.static_members.get(instance_id)
         return None if member_id is None else self.members.get(member_id)
 
     def check_member(self, member_id: str, instance_id: str | None) -> ConsumerMember:
-        """Return the member that a request identifies.
+        """Return the consumer group member with the given member id and instance id.
 
         Raises UNKNOWN_MEMBER_ID if there is no such member, and FENCED_INSTANCE_ID if the instance
         id now belongs to another member.
@@ -77,7 +80,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         return names if resolved is None else names.union(resolved.topics)
 
     def used_patterns(self) -> set[str]:
-        """Return the regular expressions that the members subscribe to."""
+        """Return the regular expressions that the members of the consumer group subscribe to."""
         return {
             member.metadata.subscribed_topic_regex
             for member in self.members.values()

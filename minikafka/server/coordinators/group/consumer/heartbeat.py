@@ -94,7 +94,8 @@ def heartbeat(
 def _draft(
     state: GroupsState, request: ConsumerGroupHeartbeatRequest, decision: Decision
 ) -> GroupDraft[ConsumerGroup]:
-    """Return a `GroupDraft` in which to collect the changes that a heartbeat makes to its group.
+    """Look up the consumer group of a heartbeat, and return a working copy that collects the
+    heartbeat's changes.
 
     If the member is joining, a missing group is created, and a classic group is upgraded to a
     consumer group. Raises GROUP_ID_NOT_FOUND or GROUP_MAX_SIZE_REACHED.
@@ -138,7 +139,9 @@ def _known_member(
 def _metadata(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember | None
 ) -> ConsumerGroupMemberMetadataValue:
-    """Return the member's updated metadata. Null request fields keep their previous values."""
+    """Merge a ConsumerGroupHeartbeat request into the member's stored metadata, and return the
+    result. Fields that are null in the request keep their previous values.
+    """
     if before is not None and _is_metadata_unchanged(request, client, before):
         return before.metadata
     known = (
@@ -168,7 +171,6 @@ def _metadata(
 def _is_metadata_unchanged(
     request: ConsumerGroupHeartbeatRequest, client: Client, before: ConsumerMember
 ) -> bool:
-    """Return whether the heartbeat leaves all of the member's metadata unchanged."""
     known = before.metadata
     return (
         request.subscribed_topic_names is None
@@ -183,7 +185,8 @@ def _is_metadata_unchanged(
 
 
 def _is_full_request(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Return whether the heartbeat joins the group or repeats all of the member's fields.
+    """Return whether a consumer's heartbeat joins the group, or resends the subscription, rebalance
+    timeout and owned partitions together.
 
     The response to such a heartbeat must include the member's assignment.
     """

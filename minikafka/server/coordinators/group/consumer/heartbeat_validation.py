@@ -21,15 +21,17 @@ if TYPE_CHECKING:
 
 _OWN_MEMBER_ID_SINCE = 1
 _PATTERN_MAX = 8_192
-"""The maximum length of a pattern in characters. A longer pattern would block the event loop while
-it is parsed and would almost always be too large to compile.
+"""The maximum length of a subscription's regular expression, in characters. A longer expression
+would block the event loop while it is parsed and would almost always be too large to compile.
 """
 
 
 def check_request(
     request: ConsumerGroupHeartbeatRequest, version: int, assignors: Sequence[str]
 ) -> None:
-    """Raise INVALID_REQUEST or UNSUPPORTED_ASSIGNOR if the heartbeat is invalid."""
+    """Raise INVALID_REQUEST or UNSUPPORTED_ASSIGNOR if a ConsumerGroupHeartbeat request is
+    invalid.
+    """
     epoch = request.member_epoch
     has_member_id = version >= _OWN_MEMBER_ID_SINCE or epoch != JOIN_EPOCH
     check_names(request.group_id, request.member_id if has_member_id else None, request.rack_id)
@@ -61,7 +63,9 @@ def check_request(
 
 
 def check_pattern(pattern: str) -> None:
-    """Raise INVALID_REGULAR_EXPRESSION if the pattern is malformed or too large."""
+    """Raise INVALID_REGULAR_EXPRESSION if the regular expression of a subscription is malformed or
+    too large.
+    """
     try:
         if len(pattern) > _PATTERN_MAX:
             raise PatternError("expression too large")

@@ -31,7 +31,9 @@ class ConsumerMember(ModernMember):
 
     @property
     def own_session_timeout_ms(self) -> int | None:
-        """The session timeout that a classic member requested, or None for other members."""
+        """The session timeout from the member's JoinGroup request, or None if the member does not
+        use the classic protocol.
+        """
         classic = self.metadata.classic_member_metadata
         return None if classic is None else classic.session_timeout_ms
 

@@ -29,8 +29,8 @@ def require_capacity(
 ) -> None:
     """Raise GROUP_MAX_SIZE_REACHED if a new member would exceed `group.consumer.max.size`.
 
-    A returning static member replaces its previous instance and is always accepted. Kafka 4.3
-    rejects it (KAFKA-20601).
+    A returning static member replaces its previous instance and is always accepted, although Kafka
+    4.3 rejects such a member when the group is full (KAFKA-20601).
     """
     if instance_id not in group.static_members:
         membership.require_capacity(state, group, member_id)
@@ -69,10 +69,11 @@ def update_member(
 def _set_metadata(
     draft: GroupDraft[ConsumerGroup], member_id: str, metadata: ConsumerGroupMemberMetadataValue
 ) -> bool:
-    """Store a member's metadata and return whether its subscribed topics have changed.
+    """Store a consumer group member's metadata, and return whether its subscribed topics have
+    changed.
 
-    If the member has a new pattern that has not been matched against the topics yet, only the
-    topics that it subscribes to by name are compared.
+    If the member has a new regular expression that has not been matched against the topics yet,
+    only the topics that it subscribes to by name are compared.
     """
     before = draft.group.members.get(member_id)
     if not draft.set_metadata(member_id, metadata):

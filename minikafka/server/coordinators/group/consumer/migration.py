@@ -234,11 +234,13 @@ def replace_last_consumer_member(
     decision: Decision,
     now: CurrentTime,
 ) -> JoinGroupResponse:
-    """Downgrade a group whose last consumer protocol member rejoins as a static classic member.
+    """Convert a consumer group to a classic group, and return the JoinGroup response for the member
+    that caused the conversion.
 
-    If the member's topics are unchanged and the other members are stable, all members keep their
-    partitions. Otherwise all members must rejoin. As in Kafka, the member then gets generation 0,
-    which forces it to rejoin too.
+    This happens when the group's last member with the consumer protocol is static and restarts with
+    the classic protocol. If that member's topics are unchanged and the other members are stable,
+    all members keep their partitions. Otherwise all members must rejoin. As in Kafka, the restarted
+    member then gets generation 0, which forces it to rejoin too.
     """
     kept = group.subscribed_topics(old) == frozenset(metadata.subscribed_topic_names)
     settled = all(each is old or each.has_reached(group.epoch) for each in group.members.values())

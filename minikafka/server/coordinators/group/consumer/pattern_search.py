@@ -17,10 +17,10 @@ _PIECE_INSTRUCTIONS = 5_000
 
 
 class PatternSearch:
-    """One pass that matches a group's patterns against all topics that `caller` may describe.
+    """An incremental search for the topics that match a consumer group's regular expressions.
 
-    `names_version` and `wall_ms` are the version of the topic list and the time at the start of the
-    search.
+    Only topics that the client `caller` may describe are included. `names_version` is the version
+    of the cluster's topic list when the search started, and `wall_ms` is the start time.
     """
 
     __slots__ = ("_pieces", "caller", "found", "names_version", "wall_ms")
@@ -40,7 +40,9 @@ class PatternSearch:
         self._pieces = self._match_all(names)
 
     def advance(self) -> bool:
-        """Match some more topic names, and return whether the result in `found` is now complete."""
+        """Match the next few topic names against the group's regular expressions, and return
+        whether the search is complete.
+        """
         effort = 0
         for instruction_count in self._pieces:
             effort += instruction_count

@@ -3,7 +3,7 @@
 A pattern is matched against all topic names when a member first subscribes to it. It is matched
 again when topics or ACLs change, at most every ten seconds. The result is stored in the log. As in
 Kafka, it includes only topics that the member whose heartbeat started the search may describe. A
-search can be slow, so the shard's timer runs it in small steps.
+search can be slow, so the coordinator runs it in small steps from a timer.
 """
 
 from __future__ import annotations
@@ -34,7 +34,12 @@ _UNKNOWN_VERSION = -1
 def search_if_due(
     state: GroupsState, group: ConsumerGroup, pattern: str | None, caller: Caller, now: CurrentTime
 ) -> None:
-    """Start a search for matching topics if `pattern` is new or its last result may be outdated."""
+    """Start a search for the topics that match a consumer group's regular expressions, unless a
+    search is running.
+
+    A search is needed if the expression `pattern` is new. It is also needed if topics or ACLs have
+    changed and the last search started at least `REFRESH_INTERVAL_MS` ago.
+    """
     if not pattern or state.timer.due((PATTERNS, group.group_id)) is not None:
         return
     last = state.searches.get(group.group_id)
@@ -53,7 +58,6 @@ def search_if_due(
 
 
 def _schedule_next_piece(state: GroupsState, group_id: str, now: CurrentTime) -> None:
-    """Schedule the next step of a search for matching topics for a later event loop iteration."""
     state.timer.schedule((PATTERNS, group_id), now.monotonic_ms + 1)
 
 

@@ -1,4 +1,4 @@
-"""The state of a modern group: its members, epochs and assignments (KIP-848).
+"""The members, epochs and assignments of a consumer, share or streams group (KIP-848).
 
     Empty        The group has no members but may have offsets.
     Assigning    The group has changed since the target assignment was computed.
@@ -41,8 +41,8 @@ NOT_CHECKED = -1
 class ModernGroup(Generic[MemberT]):
     """The state of one consumer, share or streams group.
 
-    The values in the group's dictionaries are never modified, so a shallow copy of the group is
-    enough.
+    The values in the group's dictionaries are replaced but never modified, so `copy` does not need
+    to copy them.
     """
 
     __slots__ = (
@@ -66,15 +66,17 @@ class ModernGroup(Generic[MemberT]):
         self.metadata_hash = 0
         """The hash of the metadata of the group's topics at the start of the group epoch."""
         self.checked_version = NOT_CHECKED
-        """The `TopicsView` version at which `metadata_hash` was last confirmed to be current."""
+        """The version of the cluster's topic metadata at which the coordinator last confirmed that
+        the group's topics are unchanged.
+        """
         self.assignment_epoch = FIRST_EPOCH
         self.assignment_wall_ms = 0
         self.members: dict[str, MemberT] = {}
         self.targets: dict[str, Target] = {}
         """The target assignment of each member, by member id."""
         self.owners: dict[Hashable, str] = {}
-        """Maps each key that `claims` returns, such as a partition, to the id of the member that
-        owns it. A member still owns a partition that it has been asked to revoke.
+        """The id of the member that owns each partition or task, keyed by the values that `claims`
+        returns. A member still owns a partition that it has been asked to revoke.
         """
 
     def copy(self) -> Self:
@@ -97,7 +99,9 @@ class ModernGroup(Generic[MemberT]):
         return RECONCILING
 
     def member(self, member_id: str) -> MemberT:
-        """Return the member with this id. Raises UNKNOWN_MEMBER_ID if there is none."""
+        """Return the group member with this id. Raises UNKNOWN_MEMBER_ID if there is no such
+        member.
+        """
         member = self.members.get(member_id)
         if member is None:
             raise KafkaError(
@@ -113,11 +117,9 @@ class ModernGroup(Generic[MemberT]):
         return frozenset(member.metadata.subscribed_topic_names)
 
     def all_subscribed_topics(self) -> frozenset[str]:
-        """Return the topics that at least one member subscribes to."""
         return frozenset().union(*{self.subscribed_topics(each) for each in self.members.values()})
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Return whether any member subscribes to `topic`."""
         return any(topic in self.subscribed_topics(member) for member in self.members.values())
 
     def hash_topics(self, topics: TopicsView) -> int:
@@ -125,22 +127,27 @@ class ModernGroup(Generic[MemberT]):
         return topics.metadata_hash(self.all_subscribed_topics())
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """Return the key under which assignments list the partitions of a topic: here, the topic
-        id.
+        """Return the key under which the group's assignments list the partitions of a topic.
+
+        The key is the topic id, except in streams groups, which override this method.
         """
         return topic_id
 
     # -- ownership --------------------------------------------------------------------------------
 
     def claims(self, member: MemberT, source: Source, index: int) -> Iterable[Hashable]:
-        """Return the keys that `member` reserves for itself while it owns the given partition.
+        """Return the resources that a group member holds exclusively while it owns the given
+        partition.
 
-        No two members may reserve the same key. By default, the only key is the partition itself.
+        The coordinator does not give a member a partition while another member holds one of these
+        resources. By default, the only resource is the partition itself.
         """
         return ((source, index),)
 
     def is_free_for(self, member: MemberT, source: Source, index: int) -> bool:
-        """Return whether `member` can take the partition without a conflict with another member."""
+        """Return whether a group member can receive the given partition now, because no other
+        member holds a conflicting partition or task.
+        """
         own = member.member_id
         return all(self.owners.get(each, own) == own for each in self.claims(member, source, index))
 
@@ -151,7 +158,7 @@ class ModernGroup(Generic[MemberT]):
     # -- records ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord) -> None:
-        """Apply one record to this group.
+        """Apply one `__consumer_offsets` record to this group.
 
         Compaction leaves a group's records in the order of their last change, so each record must
         be applied independently. For example, a member's assignment may precede its subscription,
@@ -209,22 +216,26 @@ class ModernGroup(Generic[MemberT]):
         return self.kind.records.epoch_value(epoch=epoch, metadata_hash=metadata_hash)
 
     def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
-        """Return the records that delete the group's stored information about deleted topics."""
+        """Return the log records that remove deleted topics from the group's stored state. Only
+        share groups need such records.
+        """
         return ()
 
     def member_tombstones(self, member_id: str) -> Iterator[CoordinatorRecord]:
-        """Yield the tombstones that delete a member."""
+        """Yield the tombstones that delete a group member's records from `__consumer_offsets`."""
         types = self.kind.records
         for key_type in (types.current_key, types.target_key, types.member_key):
             yield CoordinatorRecord(key_type(group_id=self.group_id, member_id=member_id), None)
 
     def tombstones(self) -> Iterator[CoordinatorRecord]:
-        """Yield the tombstones that delete the group and its members. The epoch record is last."""
+        """Yield the tombstones that delete the group and its members from `__consumer_offsets`."""
         for member_id in self.members:
             yield from self.member_tombstones(member_id)
         for key in self._keys():
             yield CoordinatorRecord(key, None)
 
     def _keys(self) -> Iterable[Message]:
-        """Return the keys of the group-level records, in the order in which Kafka deletes them."""
+        """Return the keys of the log records that describe the group as a whole, in the order in
+        which Kafka deletes them.
+        """
         raise NotImplementedError

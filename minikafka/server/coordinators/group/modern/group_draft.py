@@ -18,7 +18,8 @@ GroupT = TypeVar("GroupT", bound="ModernGroup[Any]")
 
 
 class GroupDraft(Generic[GroupT]):
-    """A preview of a group with the records of the current decision already applied.
+    """A working copy of a group, which collects the log records of one coordinator operation and
+    shows their effect.
 
     One heartbeat can change a subscription, the group epoch, the target assignment and the member's
     assignment, and each step needs the result of the previous one. `group` is the real group until
@@ -33,8 +34,8 @@ class GroupDraft(Generic[GroupT]):
         self._is_copy = False
 
     def write(self, record: CoordinatorRecord) -> None:
-        """Add a record to the coordinator's decision, and apply the record to this preview of the
-        group.
+        """Queue a record to be appended to `__consumer_offsets`, and apply it to the working copy
+        of the group.
         """
         if not self._is_copy:
             self.group = self.group.copy()
@@ -43,15 +44,18 @@ class GroupDraft(Generic[GroupT]):
         self._decision.records.append(record)
 
     def set(self, key_type: type[Any], value: Message | None, **key: str) -> None:
-        """Add a record whose key consists of the group id and the fields in `key`."""
+        """Queue a `__consumer_offsets` record for this group. The record's key consists of the
+        group id and the fields in `key`.
+        """
         self.write(CoordinatorRecord(key_type(group_id=self.group.group_id, **key), value))
 
     def set_epoch(self, epoch: int, metadata_hash: int) -> None:
-        """Record a new group epoch with the current hash of the group's topics."""
         self.set(self.group.kind.records.epoch_key, self.group.epoch_value(epoch, metadata_hash))
 
     def set_metadata(self, member_id: str, metadata: Message) -> bool:
-        """Record a member's identity and subscription. Return False if they are unchanged."""
+        """Queue a log record with a group member's metadata, unless the metadata is unchanged.
+        Return whether it has changed.
+        """
         before = self.group.members.get(member_id)
         if before is not None and (before.metadata is metadata or before.metadata == metadata):
             return False
@@ -59,22 +63,24 @@ class GroupDraft(Generic[GroupT]):
         return True
 
     def set_target(self, member_id: str, target: Target) -> None:
-        """Record a member's target assignment."""
         types = self.group.kind.records
         self.set(types.target_key, types.write_target(target), member_id=member_id)
 
     def set_target_epoch(self, epoch: int, wall_ms: int) -> None:
-        """Record the assignment epoch, which marks the target assignment as complete."""
+        """Queue the log record that marks the group's target assignment as complete for the group
+        epoch `epoch`.
+        """
         types = self.group.kind.records
         value = types.target_epoch_value(assignment_epoch=epoch, assignment_timestamp=wall_ms)
         self.set(types.target_epoch_key, value)
 
     def set_assignment(self, member_id: str, assignment: CurrentAssignment) -> None:
-        """Record a member's current assignment."""
         types = self.group.kind.records
         self.set(types.current_key, types.write_current(assignment), member_id=member_id)
 
     def remove_member(self, member_id: str) -> None:
-        """Remove a member, which releases its partitions immediately."""
+        """Queue the tombstones that remove a member from the group. Other members can then take its
+        partitions immediately.
+        """
         for tombstone in self.group.member_tombstones(member_id):
             self.write(tombstone)

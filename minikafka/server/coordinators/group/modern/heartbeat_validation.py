@@ -22,17 +22,20 @@ def require(condition: bool, reason: str) -> None:
 
 
 def check_names(group_id: str, member_id: str | None, rack_id: str | None) -> None:
-    """Raise INVALID_REQUEST if any of the ids is empty or blank. None is allowed."""
+    """Raise INVALID_REQUEST if the group id, member id or rack id of a heartbeat is empty or blank.
+    The member id and rack id may be None.
+    """
     require(bool(group_id.strip()), "GroupId can't be empty.")
     require(member_id is None or bool(member_id.strip()), "MemberId can't be empty.")
     require(rack_id is None or bool(rack_id.strip()), "RackId can't be empty.")
 
 
 def check_epoch(group: ModernGroup[Any], member: ModernMember, received: int, owned: Owned) -> None:
-    """Raise FENCED_MEMBER_EPOCH unless the received epoch is the member's current epoch.
+    """Raise FENCED_MEMBER_EPOCH unless the epoch in a heartbeat is the member's current epoch.
 
-    The response with the new epoch may have been lost. The previous epoch is therefore accepted
-    too, if the member owns only partitions that are still assigned to it.
+    The member may have missed the response that announced its current epoch. Its previous epoch is
+    therefore accepted too, if the heartbeat lists the member's partitions and all of them are still
+    assigned to it.
     """
     assignment = member.assignment
     current = assignment.epoch

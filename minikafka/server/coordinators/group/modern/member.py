@@ -16,10 +16,10 @@ Source: TypeAlias = Any
 (task role, subtopology id) pair.
 """
 Target: TypeAlias = dict[Source, list[int]]
-"""One member's part of the target assignment."""
+"""The partitions or tasks that a group's target assignment gives to one member."""
 Partitions: TypeAlias = Mapping[Source, Mapping[int, int]]
-"""Maps each topic id (or other `Source`) and partition index to the member epoch at which the
-partition was assigned.
+"""A group member's partitions. The mapping goes from topic id (or, in a streams group, task role
+and subtopology id) to partition index to the member epoch at which the partition was assigned.
 """
 
 _NO_PARTITIONS: Final[Mapping[Source, Mapping[int, int]]] = {}
@@ -34,7 +34,9 @@ def with_epochs(indexes: Sequence[int], epochs: Sequence[int] | None = None) -> 
 
 
 class MemberState(IntEnum):
-    """A member's reconciliation state. The values are those stored in consumer group records."""
+    """How far a group member has progressed towards its target assignment. The values are those
+    stored in consumer group records.
+    """
 
     STABLE = 0
     UNREVOKED_PARTITIONS = 1
@@ -44,7 +46,8 @@ class MemberState(IntEnum):
 
     @classmethod
     def _missing_(cls, value: object) -> MemberState:
-        """Treat an unknown state, which a newer broker version wrote, as not yet reconciled.
+        """Map an unknown member state, which a newer broker version may have written, to
+        UNRELEASED_PARTITIONS.
 
         The member's next heartbeat then computes its actual state.
         """
@@ -71,7 +74,9 @@ class CurrentAssignment(NamedTuple):
         return {source: dict.fromkeys(held, 0) for source, held in self.partitions.items()}
 
     def has_same_partitions(self, other: CurrentAssignment) -> bool:
-        """Return whether both assignments have the same partitions, ignoring epochs."""
+        """Return whether this assignment and `other` have the same assigned partitions, ignoring
+        epochs and partitions that are being revoked.
+        """
         mine, others = self.partitions, other.partitions
         return mine is others or (
             mine.keys() == others.keys()
@@ -86,8 +91,8 @@ class CurrentAssignment(NamedTuple):
                     yield source, index
 
     def held_by_source(self) -> dict[Source, list[int]]:
-        """Return the partitions that the member owns or has yet to revoke, by topic id or other
-        `Source`.
+        """Return the partitions that the group member owns, including those that it has yet to
+        revoke, grouped by topic id (or, for streams tasks, by role and subtopology id).
         """
         found: dict[Source, list[int]] = {}
         for source, index in self.held():

@@ -44,7 +44,9 @@ def begin_epoch(state: GroupsState, draft: GroupDraft[Any]) -> None:
 
 
 def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
-    """Return whether the metadata of the group's topics has changed since its epoch began."""
+    """Return whether the metadata of a group's topics has changed since the current group epoch
+    began.
+    """
     if group.checked_version == state.topics.version:
         return False
     if group.hash_topics(state.topics) != group.metadata_hash:
@@ -56,7 +58,9 @@ def have_topics_changed(state: GroupsState, group: ModernGroup[Any]) -> bool:
 def next_assignment(
     group: ModernGroup[Any], member: ModernMember, owned: Owned
 ) -> CurrentAssignment:
-    """Return the member's assignment after one reconciliation step towards its target."""
+    """Return a group member's assignment after one reconciliation step towards its target
+    assignment (KIP-848).
+    """
     target = group.targets.get(member.member_id, {})
     is_free = partial(group.is_free_for, member)
     return reconcile(member.assignment, target, group.assignment_epoch, owned, is_free)
@@ -70,10 +74,11 @@ def next_assignment_of_subscriber(
     *,
     resubscribes: bool,
 ) -> CurrentAssignment:
-    """Return the next assignment of a consumer or share group member.
+    """Return the assignment of a consumer or share group member after one reconciliation step
+    towards its target assignment.
 
-    Unlike `next_assignment`, this ignores topics in an outdated target that the member no longer
-    subscribes to.
+    The target assignment may be older than the member's subscription, so topics that the member no
+    longer subscribes to are ignored.
     """
     if not resubscribes:
         if member.has_reached(group.assignment_epoch):
@@ -95,9 +100,10 @@ def set_assignment(
     assignment: CurrentAssignment,
     now: CurrentTime,
 ) -> None:
-    """Record a member's new assignment.
+    """Record a group member's assignment if it has changed.
 
-    If the member must revoke partitions, also start its rebalance timeout.
+    If the new assignment requires the member to revoke partitions, also start the member's
+    rebalance timeout.
     """
     if assignment is member.assignment or assignment == member.assignment:
         return
@@ -109,7 +115,9 @@ def set_assignment(
 def schedule_rebalance_timeout(
     state: GroupsState, group_id: str, member: ModernMember, now_ms: int
 ) -> None:
-    """Start the rebalance timeout, after which an unresponsive member is removed."""
+    """Start a group member's rebalance timeout. The member is removed if it does not revoke its
+    partitions or rejoin in time.
+    """
     due_ms = now_ms + member.metadata.rebalance_timeout_ms
     state.timer.schedule((REBALANCE, group_id, member.member_id), due_ms)
 

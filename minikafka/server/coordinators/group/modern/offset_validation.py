@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 def require_offsets(group: ModernGroup[Any]) -> None:
-    """Raise GROUP_ID_NOT_FOUND for a share group, which has no committed offsets."""
+    """Raise GROUP_ID_NOT_FOUND if `group` is a share group, because share groups have no committed
+    offsets.
+    """
     if not group.kind.commits_offsets:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
 

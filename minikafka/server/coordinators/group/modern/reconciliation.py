@@ -28,9 +28,11 @@ def reconcile(
     owned: Owned,
     is_free: Callable[[Source, int], bool],
 ) -> CurrentAssignment:
-    """Return the member's next assignment, or `current` if the member cannot advance yet.
+    """Move a group member's assignment one step towards its target assignment, and return the
+    result.
 
-    `is_free` returns whether no other member owns a partition.
+    The result is `current` if the member has reached the target or cannot advance yet. The callback
+    `is_free` returns true for a partition that no other member owns.
     """
     epoch = current.epoch
     if current.state is MemberState.STABLE and epoch == target_epoch:
@@ -60,10 +62,10 @@ def reconcile(
 def drop_topics(
     current: CurrentAssignment, subscribed: Collection[Source], owned: Owned
 ) -> CurrentAssignment:
-    """Revoke the partitions of topics that the member no longer subscribes to.
+    """Return a group member's assignment with the partitions of unsubscribed topics revoked.
 
-    This happens even if there is no new target yet or the member is still revoking other
-    partitions.
+    The partitions are revoked even if the group has no new target assignment yet or the member is
+    still revoking other partitions.
     """
     wanted = {each: list(had) for each, had in current.partitions.items() if each in subscribed}
     kept, dropped = _split(current, wanted)
@@ -95,9 +97,10 @@ def _split(
 
 
 def _owns_any(owned: Owned, partitions: Partitions) -> bool:
-    """Return whether the member still owns any partition in `partitions`.
+    """Return whether a group member still owns any partition in `partitions`.
 
-    If `owned` is None, the member has reported no change, so it is assumed to own all of them.
+    `owned` is the list of partitions in the member's heartbeat. If it is None, the member has
+    reported no change and is assumed to own all of `partitions`.
     """
     if owned is None:
         return bool(partitions)

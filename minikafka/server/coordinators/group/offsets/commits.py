@@ -53,7 +53,7 @@ _NO_RETENTION = -1
 
 
 class OffsetWriter(NamedTuple):
-    """Adds the records of one offset commit, transactional or not, to a decision."""
+    """Builds the `__consumer_offsets` records for one OffsetCommit or TxnOffsetCommit request."""
 
     state: GroupsState
     group_id: str
@@ -139,10 +139,11 @@ def commit(
 def _check_commit_to_modern_group(
     group: ModernGroup[Any], request: OffsetCommitRequest, version: int
 ) -> None:
-    """Validate an offset commit to a modern group.
+    """Validate the sender of an OffsetCommit request to a group that is not a classic group.
 
-    Raises UNSUPPORTED_VERSION if a non-classic member uses a request version without member epochs,
-    and otherwise the errors of `require_offsets` and `check_commit`.
+    Raises GROUP_ID_NOT_FOUND for a share group, and UNSUPPORTED_VERSION if a member that has a
+    member epoch uses a request version before 9. Raises UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH or
+    ILLEGAL_GENERATION if the member id or epoch is wrong.
     """
     require_offsets(group)
     member = group.members.get(request.member_id)
@@ -157,9 +158,11 @@ def _check_commit_to_modern_group(
 
 
 def validate_offset_commit(group: ClassicGroup, request: OffsetCommitRequest) -> None:
-    """Check that the sender is a member of the current generation, or that the group is empty.
+    """Check that an OffsetCommit request comes from a member of the classic group's current
+    generation.
 
-    Raises ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS or FENCED_INSTANCE_ID.
+    A request without a generation is allowed if the group is empty. Raises ILLEGAL_GENERATION,
+    UNKNOWN_MEMBER_ID, REBALANCE_IN_PROGRESS or FENCED_INSTANCE_ID.
     """
     generation, member_id = request.generation_id_or_member_epoch, request.member_id
     if generation < 0 and group.state is GroupState.EMPTY:
@@ -194,7 +197,8 @@ def _has_known_topics(group: ClassicGroup) -> bool:
 
 
 def remove_topics(state: GroupsState, names: Collection[str], decision: Decision) -> None:
-    """Add tombstones for every group's committed and pending offsets in the given topics.
+    """Add tombstones for all groups' offsets in the given topics, including the offsets of open
+    transactions.
 
     One call deletes at most `MAX_TOMBSTONES_PER_STEP` committed offsets.
     """

@@ -1,9 +1,9 @@
 """Expires committed offsets, and deletes groups that have neither members nor offsets.
 
 An empty classic group keeps its offsets for `offsets.retention.minutes` after its last member left.
-For modern groups and for consumers that never join a group, that period starts at the commit. A
-group with members loses only offsets of topics that no member subscribes to. Share groups never
-expire.
+For consumer groups, streams groups and consumers that never join a group, that period starts at the
+commit. A group with members loses only offsets of topics that no member subscribes to. Share groups
+never expire.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ def expire_offsets(
 ) -> None:
     """Add tombstones for the expired offsets of the given groups.
 
-    A group that is left with neither members nor offsets gets a tombstone too.
+    A group that is left with neither members nor offsets is deleted too. Share groups and groups
+    with offsets in an open transaction are skipped.
     """
     for group_id in group_ids:
         if any(state.pending_offsets.partitions(group_id)):
@@ -58,7 +59,8 @@ def _expire_group(
 def _expire_modern_group(
     state: GroupsState, group: ModernGroup[Any], decision: Decision, now: CurrentTime
 ) -> None:
-    """Expire the offsets that a consumer or streams group committed too long ago.
+    """Delete the expired offsets of a consumer or streams group, and delete the group if it then
+    has neither members nor offsets.
 
     The offsets of topics that a member still subscribes to are kept.
     """

@@ -23,11 +23,12 @@ NO_OFFSET = -1
 def fetch(
     state: GroupsState, request: OffsetFetchRequestGroup, *, require_stable: bool
 ) -> OffsetFetchResponseGroup:
-    """Return a group's offsets for the requested partitions, or all of them if `topics` is null.
+    """Return a group's committed offsets for an OffsetFetch request. A request without a topic list
+    gets all of them.
 
     An unknown group or a partition without a commit yields offset -1 and no error. With
     `require_stable`, a partition that has an offset in an open transaction gets
-    UNSTABLE_OFFSET_COMMIT (KIP-447). For a member of a modern group, this may raise
+    UNSTABLE_OFFSET_COMMIT (KIP-447). For a member of a consumer or streams group, this may raise
     ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH.
     """
     modern = state.modern_groups.get(request.group_id)

@@ -1,8 +1,8 @@
 """Tracks the offsets of open transactions until their markers arrive (KIP-98, KIP-447).
 
 If a partition's offset is committed twice, the later record in the log wins, regardless of the
-order of the markers. A superseded commit stays here without its record, because the partition
-remains unstable until that transaction's marker arrives.
+order of the markers. The superseded commit is still tracked, without its record, because
+OffsetFetch must report the partition as unstable until that transaction's marker arrives.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ value is None if a later commit has superseded that producer's commit.
 
 
 class PendingOffsets:
-    """The offsets of open transactions, indexed by group and partition and by producer."""
+    """The consumer offsets that open transactions have written, indexed by group and partition and
+    by producer id.
+    """
 
     __slots__ = ("_groups", "_producers")
 
@@ -38,7 +40,9 @@ class PendingOffsets:
         return iter(self._groups.get(group_id, ()))
 
     def of_topics(self, names: Container[str]) -> Iterator[tuple[str, str, int]]:
-        """Yield the group id, topic and partition of each pending offset in the given topics."""
+        """Yield the group id, topic and partition of each offset that an open transaction has
+        written for the given topics.
+        """
         for group_id, partitions in self._groups.items():
             yield from ((group_id, name, index) for name, index in partitions if name in names)
 
@@ -52,13 +56,17 @@ class PendingOffsets:
         self._producers.setdefault(producer_id, {})[group_id, partition] = None
 
     def supersede(self, group_id: str, partition: TopicPartition) -> None:
-        """Mark a partition's pending commits as superseded by a non-transactional commit."""
+        """Mark the offsets that open transactions hold for a group's partition as obsolete, because
+        a later non-transactional commit has replaced them.
+        """
         commits = self._groups.get(group_id, {}).get(partition)
         if commits:
             commits.update(dict.fromkeys(commits))
 
     def remove(self, group_id: str, partition: TopicPartition) -> None:
-        """Discard a partition's pending commits, so that no marker restores a deleted offset."""
+        """Discard the offsets that open transactions hold for a group's partition, so that
+        committing those transactions cannot restore a deleted offset.
+        """
         partitions = self._groups.get(group_id, {})
         for producer_id in partitions.pop(partition, {}):
             self._forget(producer_id, group_id, partition)

@@ -71,7 +71,9 @@ def commit(
 
 
 def _check_member(group: ClassicGroup, request: TxnOffsetCommitRequest) -> None:
-    """Check that the request's consumer, if any, belongs to the group's current generation."""
+    """If a TxnOffsetCommit request names a consumer, check that the consumer belongs to the classic
+    group's current generation.
+    """
     names_member = request.member_id or request.group_instance_id is not None
     if request.generation_id >= 0 or names_member:
         group.check_member(request.member_id, request.group_instance_id)

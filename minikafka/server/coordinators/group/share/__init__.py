@@ -1,4 +1,5 @@
-"""Share groups (KIP-932), the kind of modern group in which a partition can have many readers.
+"""The group coordinator's side of share groups (KIP-932), in which several members can read the
+same partition.
 
 `heartbeat` manages the members and assignments. `partition_states` tracks which partitions have
 state on the share coordinator, and only those partitions are assigned.

@@ -37,7 +37,9 @@ PartitionSets: TypeAlias = "Mapping[UUID, frozenset[int]]"
 
 
 class PartitionStates(NamedTuple):
-    """An immutable record of which partitions are initializing, initialized or being deleted."""
+    """An immutable record of the share group partitions whose state on the share coordinator is
+    being initialized, is initialized or is being deleted.
+    """
 
     initializing: PartitionSets
     initialized: PartitionSets
@@ -49,14 +51,16 @@ class PartitionStates(NamedTuple):
         return list(dict.fromkeys((*self.initialized, *self.initializing, *self.deleting)))
 
     def has_deleted_topic(self, topics: TopicsView) -> bool:
-        """Return whether any topic that may have share state has been deleted."""
+        """Return whether a topic for which the share group may have state has been deleted from the
+        cluster.
+        """
         return any(topics.name(topic_id) is None for topic_id in self.topic_ids)
 
     def record(self, group_id: str, topics: TopicsView) -> CoordinatorRecord:
-        """Build the log record that stores these partition states.
+        """Build the `__consumer_offsets` record that lists which of a share group's partitions are
+        initializing, initialized or being deleted.
 
-        Deleted topics are omitted, because the share coordinator removes their state without being
-        asked.
+        Deleted topics are omitted, because the share coordinator removes their state automatically.
         """
 
         def listed(partitions: PartitionSets) -> list[TopicPartitionsInfo]:
@@ -80,7 +84,9 @@ class PartitionStates(NamedTuple):
 
 
 class ShareGroup(ModernGroup[ModernMember]):
-    """A modern group that also tracks which of its partitions have share state."""
+    """The group coordinator's state of a share group, including which of its partitions have state
+    on the share coordinator.
+    """
 
     __slots__ = ("partitions",)
 
@@ -97,22 +103,27 @@ class ShareGroup(ModernGroup[ModernMember]):
         return STABLE if self.members else EMPTY
 
     def assignable(self, topics: TopicsView) -> dict[UUID, list[int]]:
-        """Return the initialized partitions of the subscribed topics, by topic id."""
+        """Return the partitions that can be assigned to the share group's members, by topic id.
+
+        These are the partitions of subscribed topics that the share coordinator has initialized.
+        """
         initialized = self.partitions.initialized
         subscribed = sorted(topics.ids(self.all_subscribed_topics()).values())
         return {each: sorted(initialized[each]) for each in subscribed if each in initialized}
 
     def hash_topics(self, topics: TopicsView) -> int:
-        """Return a hash of the subscribed topics' metadata and their numbers of initialized
-        partitions.
+        """Return a hash of the metadata of the share group's topics and of how many partitions of
+        each topic are initialized.
 
-        A change to either one therefore starts a new group epoch.
+        A change of the hash starts a new group epoch, so newly initialized partitions get assigned.
         """
         counts = [len(indexes) for indexes in self.assignable(topics).values()]
         return topics.metadata_hash(self.all_subscribed_topics(), counts)
 
     def claims(self, member: ModernMember, source: UUID, index: int) -> Iterable[Hashable]:
-        """Return an empty result, because share group members do not own partitions exclusively."""
+        """Return no exclusive resources, because several members of a share group may read the same
+        partition.
+        """
         return ()
 
     def replay(self, record: CoordinatorRecord) -> None:
@@ -128,7 +139,9 @@ class ShareGroup(ModernGroup[ModernMember]):
         self.checked_version = NOT_CHECKED
 
     def forget_deleted_topics(self, topics: TopicsView) -> Iterable[CoordinatorRecord]:
-        """Yield an updated partition state record if the current one lists a deleted topic."""
+        """If the share group's list of partitions includes a deleted topic, yield a log record that
+        stores the list without that topic.
+        """
         if self.partitions.has_deleted_topic(topics):
             yield self.partitions.record(self.group_id, topics)
 

@@ -54,7 +54,8 @@ def heartbeat(
     decision: Decision,
     now: CurrentTime,
 ) -> bool:
-    """Handle a ShareGroupHeartbeat request and return whether any partitions need initializing.
+    """Handle a ShareGroupHeartbeat request, and return whether the group has partitions that the
+    share coordinator has yet to initialize. The result is always False for a member that leaves.
 
     Raises UNKNOWN_MEMBER_ID, INVALID_REQUEST, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED or
     FENCED_MEMBER_EPOCH.
@@ -99,7 +100,9 @@ def heartbeat(
 def _metadata(
     request: ShareGroupHeartbeatRequest, client: Client, before: ModernMember | None
 ) -> ShareGroupMemberMetadataValue:
-    """Return the member's updated metadata. Null request fields keep their previous values."""
+    """Merge a ShareGroupHeartbeat request into the member's stored metadata, and return the result.
+    Fields that are null in the request keep their previous values.
+    """
     known = ShareGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
     names = request.subscribed_topic_names
     return ShareGroupMemberMetadataValue(

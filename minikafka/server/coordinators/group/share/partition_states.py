@@ -1,8 +1,8 @@
 """The group coordinator's records for creating and deleting the state of share partitions.
 
-Each change takes two decisions. The first announces the change.
-`broker_services/share/group_states.py` then calls the share coordinator, and the second decision
-confirms the change.
+Each change takes three steps. First, the group coordinator writes a record that announces the
+change. `broker_services/share/group_states.py` then calls the share coordinator. Finally, the group
+coordinator writes a record that confirms the change.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ if TYPE_CHECKING:
     from minikafka.server.coordinators.group.state import GroupsState
 
 BY_GROUP_CONFIG: Final = -1
-"""The special start offset that leaves the choice to `share.auto.offset.reset`."""
+"""The special start offset which means that `share.auto.offset.reset` determines where a share
+partition starts.
+"""
 
 
 class Initialization(NamedTuple):
@@ -36,7 +38,9 @@ class Initialization(NamedTuple):
 def request_initialization(
     state: GroupsState, draft: GroupDraft[ShareGroup], names: Collection[str]
 ) -> None:
-    """Mark the uninitialized partitions of the named topics as initializing."""
+    """Record that the share coordinator must initialize those partitions of the named topics for
+    which a share group has no state yet.
+    """
     group = draft.group
     initializing, initialized, deleting = group.partitions
     missing = {}
@@ -76,7 +80,9 @@ def awaited(group: ShareGroup) -> Initialization:
 def confirm_initialization(
     state: GroupsState, group_id: str, done: Mapping[UUID, Iterable[int]], decision: Decision
 ) -> None:
-    """Mark partitions as initialized. Raises GROUP_ID_NOT_FOUND if the group no longer exists."""
+    """Record that the share coordinator has initialized the given partitions of a share group.
+    Raises GROUP_ID_NOT_FOUND if the group no longer exists.
+    """
     initializing, initialized, deleting = state.require(ShareGroup, group_id).partitions
     grown = {
         topic_id: initialized.get(topic_id, frozenset()).union(indexes)
@@ -98,12 +104,14 @@ def announce_alteration(
     *,
     by_config: bool = False,
 ) -> Initialization:
-    """Prepare to set the offsets that a share group without members has for the named topics.
+    """Prepare a share group without members for a change of its start offsets in the named topics,
+    and return the partitions that need initializing.
 
     The group is created if necessary. Initialized partitions stay initialized, so the group keeps
-    its position if the change fails. If `by_config` is true, an existing group starts a new group
-    epoch, because the share coordinator would otherwise treat the reset as a duplicate. Raises
-    NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+    its position if the change fails. `by_config` means that offsets are reset according to
+    `share.auto.offset.reset`. An existing group then starts a new group epoch, because the share
+    coordinator would otherwise treat the reset as a duplicate. Raises NON_EMPTY_GROUP or
+    GROUP_ID_NOT_FOUND.
     """
     is_new = not state.has(group_id)
     group = ShareGroup(group_id) if is_new else _require_empty(state, group_id)
@@ -119,10 +127,11 @@ def announce_alteration(
 def announce_deletion(
     state: GroupsState, group_id: str, topic_ids: Collection[UUID] | None, decision: Decision
 ) -> list[UUID]:
-    """Record that a share group's state for the given topics is about to be deleted.
+    """Record that a share group's state is about to be deleted for the given topics, or for all
+    topics if `topic_ids` is None.
 
-    None selects all topics. Return the topics for which the share coordinator may have state.
-    Raises NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+    Return those of the topics for which the share coordinator may have state. Raises
+    NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
     """
     partitions = _require_empty(state, group_id).partitions
     to_delete = {
@@ -142,7 +151,9 @@ def announce_deletion(
 def confirm_deletion(
     state: GroupsState, group_id: str, done: Collection[UUID], decision: Decision
 ) -> None:
-    """Record that the topics' state is deleted. Raises GROUP_ID_NOT_FOUND for an unknown group."""
+    """Record that the share coordinator has deleted a share group's state for the given topics.
+    Raises GROUP_ID_NOT_FOUND if the group no longer exists.
+    """
     partitions = state.require(ShareGroup, group_id).partitions
     left = tuple(topic_id for topic_id in partitions.deleting if topic_id not in done)
     decision.records.append(partitions._replace(deleting=left).record(group_id, state.topics))

@@ -41,7 +41,9 @@ def _write_target(target: Target) -> _TargetValue:
 
 
 def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
-    """Build a member's assignment record. Share group members are always in the stable state."""
+    """Build the record value that stores a share group member's current assignment. The
+    reconciliation state is not set, because share group members are always stable.
+    """
     return _CurrentValue(
         member_epoch=assignment.epoch,
         previous_member_epoch=assignment.previous_epoch,

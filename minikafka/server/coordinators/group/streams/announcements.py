@@ -24,25 +24,32 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Announcements:
-    """The state of a streams group that is kept only in memory.
+    """The shutdown request and endpoint changes that the coordinator passes on to all members of a
+    streams group.
 
-    The state is reset when the coordinator loads the group, and when a member joins the empty
-    group.
+    This state is kept only in memory. It is reset when the coordinator loads the group, and when a
+    member joins the empty group.
     """
 
     shutdown_requester: str | None = None
     """The id of the member that requested a shutdown of the whole application."""
     endpoint_epoch: int = 0
-    """A counter that increases when the result of `partitions_by_endpoint` changes."""
+    """A counter that increases when the members' endpoints for interactive queries, or the
+    partitions that they serve, change.
+    """
     endpoint_count: int = 0
-    """The number of members that had an endpoint for interactive queries in the epoch
-    `group_epoch`.
+    """The number of members that had an endpoint for interactive queries when the coordinator last
+    counted them.
     """
     group_epoch: int = 0
-    """The group epoch at which `endpoint_count` was computed."""
+    """The group epoch at which the coordinator last counted the members that have an endpoint for
+    interactive queries.
+    """
 
     def note(self, group: StreamsGroup, before: ModernMember | None, after: ModernMember) -> None:
-        """Increase `endpoint_epoch` if a heartbeat or a member's removal changed the endpoints."""
+        """Increase a streams group's endpoint epoch if a heartbeat or a member's removal has
+        changed the endpoints for interactive queries or the partitions that they serve.
+        """
         endpoint = after.metadata.user_endpoint
         is_same = before is not None and (
             before.metadata.user_endpoint == endpoint

@@ -24,9 +24,8 @@ if TYPE_CHECKING:
 def begin_epoch_if_changed(
     state: GroupsState, draft: GroupDraft[StreamsGroup], *, has_member_changed: bool
 ) -> None:
-    """Start a new group epoch if the streams group has changed.
-
-    A change to a member, to the topics or to the number of standby replicas counts.
+    """Start a new group epoch if a streams group's members, topics or number of standby replicas
+    have changed.
     """
     group = draft.group
     assert group.topology is not None, "a streams group with members must have a topology"
@@ -44,9 +43,10 @@ def begin_epoch_if_changed(
 
 
 def begin_initial_delay(state: GroupsState, group_id: str, now: CurrentTime) -> None:
-    """Delay the first assignment of an empty group, because more members are likely to join.
+    """Delay the first assignment of an empty streams group by `streams.initial.rebalance.delay.ms`.
 
-    Moving a task is expensive, because its state has to be restored.
+    More members are likely to join, and moving a task is expensive because its state has to be
+    restored.
     """
     key = (INITIAL_DELAY, group_id)
     delay_ms = state.configs.number(group_id, "streams.initial.rebalance.delay.ms")

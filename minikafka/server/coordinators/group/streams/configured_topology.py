@@ -112,7 +112,7 @@ def _copartition(topology: Topology, sizes: dict[str, int], size_of: Callable[[s
 def _missing(
     internal: Iterable[TopicInfo], sizes: Mapping[str, int], partition_count: Callable[[str], int]
 ) -> list[CreatableTopic]:
-    """Return the internal topics that must be created.
+    """Return the internal topics of a streams topology that do not exist yet and must be created.
 
     Raises `_PartitionCountMismatch` if a topic exists with the wrong partition count, because
     adding partitions would move its keys.

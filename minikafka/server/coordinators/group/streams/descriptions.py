@@ -40,7 +40,12 @@ def describe(state: GroupsState, group_id: str) -> DescribedGroup:
 
 
 def _topology(state: GroupsState, group: StreamsGroup) -> Topology | None:
-    """Describe the topology. Computed partition counts are included once the group is ready."""
+    """Describe a streams group's topology for StreamsGroupDescribe, or return None if the group has
+    none.
+
+    The computed partition counts of internal topics are included only if all of the topology's
+    topics exist and are valid.
+    """
     if group.topology is None:
         return None
     sizes = group.configured(state.topics).internal_sizes

@@ -1,7 +1,7 @@
 """The state of a streams group.
 
-In addition to the states of other modern groups, a streams group is NotReady while topics are
-missing or have incompatible partition counts.
+A streams group has the same states as a consumer group. In addition, it is NotReady while topics
+are missing or have incompatible partition counts.
 """
 
 from __future__ import annotations
@@ -62,7 +62,9 @@ class StreamsGroup(ModernGroup[ModernMember]):
         return super().state if is_ready or not self.members else NOT_READY
 
     def configured(self, topics: TopicsView) -> ConfiguredTopology:
-        """Return the group's `ConfiguredTopology`, which is cached until the topics change."""
+        """Return the task counts and internal topic sizes of the streams group's topology. The
+        result is cached until the cluster's topics change.
+        """
         assert self.topology is not None, "the streams group has no topology yet"
         if self._configured is None or self._configured[0] != topics.version:
             self._configured = topics.version, configure(self.topology, topics.partition_count)
@@ -77,18 +79,19 @@ class StreamsGroup(ModernGroup[ModernMember]):
         return topics.metadata_hash(() if self.topology is None else self.topology.topics)
 
     def source_of(self, topic: str, topic_id: UUID) -> Source:
-        """Return the key under which assignments list the active tasks that read `topic`, or
-        None.
+        """Return the pair (`ACTIVE`, subtopology id) under which a streams group's assignments list
+        the tasks that read `topic`. Return None if no subtopology reads the topic.
         """
         readers = None if self.topology is None else self.topology.readers.get(topic)
         return (ACTIVE, readers[0].subtopology_id) if readers else None
 
     def claims(self, member: ModernMember, source: Source, index: int) -> Iterable[Hashable]:
-        """Return the keys that `member` reserves for itself while it runs the given task.
+        """Return the resources that a streams group member holds exclusively while it runs the
+        given task.
 
-        No two members may reserve the same key. A task is active on only one member. A process has
-        one state directory per task, so it cannot run the same task twice, whether as an active or
-        a standby task.
+        Each task needs its state directory in the member's process, so a process cannot run the
+        same task twice, even as a standby. An active task also needs the task itself, so it runs on
+        only one member.
         """
         role, subtopology_id = source
         in_process = (member.metadata.process_id, subtopology_id, index)
@@ -106,7 +109,9 @@ class StreamsGroup(ModernGroup[ModernMember]):
             self.standby_count = int(configs.get(_STANDBY_REPLICAS, 0))
 
     def epoch_value(self, epoch: int, metadata_hash: int) -> StreamsGroupMetadataValue:
-        """Build a group epoch record that keeps the validated topology epoch and standby count."""
+        """Build the value of the record that starts a new epoch of the streams group. The topology
+        epoch and the number of standby replicas keep their current values.
+        """
         return epoch_value(epoch, metadata_hash, self.validated_topology_epoch, self.standby_count)
 
     def _keys(self) -> Iterable[Message]:
@@ -118,7 +123,6 @@ class StreamsGroup(ModernGroup[ModernMember]):
 def epoch_value(
     epoch: int, metadata_hash: int, validated_topology_epoch: int, standby_count: int
 ) -> StreamsGroupMetadataValue:
-    """Build the value of the record that starts a group epoch."""
     return StreamsGroupMetadataValue(
         epoch=epoch,
         metadata_hash=metadata_hash,

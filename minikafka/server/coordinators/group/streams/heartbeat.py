@@ -58,7 +58,9 @@ if TYPE_CHECKING:
 
 
 class HeartbeatResult(NamedTuple):
-    """A heartbeat response and the internal topics that the handler must create."""
+    """A StreamsGroupHeartbeat response, and the missing internal topics that the broker must create
+    for the group.
+    """
 
     response: StreamsGroupHeartbeatResponse
     missing_topics: Sequence[CreatableTopic] = ()
@@ -109,8 +111,8 @@ def _admit(
 ) -> tuple[GroupDraft[StreamsGroup], topology.Topology | None]:
     """Validate a heartbeat with which a member joins a streams group.
 
-    Return a `GroupDraft` and, if the group has no topology yet, the topology from the request. An
-    empty classic group is converted to a streams group and keeps its offsets.
+    Return a working copy of the group and, if the group has no topology yet, the topology from the
+    request. An empty classic group is converted to a streams group and keeps its offsets.
     """
     group_id = request.group_id
     classic = state.groups.get(group_id)
@@ -134,7 +136,9 @@ def _admit(
 def _known_group(
     state: GroupsState, request: StreamsGroupHeartbeatRequest, owned: Target | None
 ) -> StreamsGroup:
-    """Validate an existing member's epoch and tasks, and return its group."""
+    """Validate the epoch and tasks in a heartbeat from an existing member of a streams group, and
+    return the group.
+    """
     group = state.require(StreamsGroup, request.group_id)
     check_epoch(group, group.member(request.member_id), request.member_epoch, owned)
     configured = group.configured(state.topics)
@@ -158,7 +162,9 @@ def _leave(
 
 
 def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) -> Announcements:
-    """Record any shutdown request in this heartbeat, and return the group's `Announcements`."""
+    """Record any request in a streams heartbeat to shut down the application, and return the
+    group's in-memory shutdown and endpoint state.
+    """
     found = state.announcements.get(request.group_id)
     if found is None:
         found = state.announcements[request.group_id] = Announcements()
@@ -170,7 +176,9 @@ def _announcements(state: GroupsState, request: StreamsGroupHeartbeatRequest) ->
 def _metadata(
     request: StreamsGroupHeartbeatRequest, client: Client, before: ModernMember | None
 ) -> StreamsGroupMemberMetadataValue:
-    """Return the member's updated metadata. Null request fields keep their previous values."""
+    """Merge a StreamsGroupHeartbeat request into the member's stored metadata, and return the
+    result. Fields that are null in the request keep their previous values.
+    """
     known = StreamsGroupMemberMetadataValue(rack_id=None) if before is None else before.metadata
     timeout_ms = request.rebalance_timeout_ms
     endpoint, tags = request.user_endpoint, request.client_tags
@@ -247,7 +255,9 @@ def _statuses(
     delayed_by: str | None,
     shutdown_requester: str | None,
 ) -> list[Status]:
-    """Return all statuses that currently apply to the member. Every response repeats them."""
+    """Return the status entries for a member's StreamsGroupHeartbeat response, such as missing
+    topics or a shutdown request. Each response repeats all statuses that still apply.
+    """
     assert group.topology is not None, "a streams group with members must have a topology"
     found = []
     own_epoch = member.metadata.topology_epoch

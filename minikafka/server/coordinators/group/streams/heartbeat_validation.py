@@ -25,7 +25,9 @@ _LEAVE_STATIC_EPOCH = -2
 
 
 def check_request(request: StreamsGroupHeartbeatRequest) -> None:
-    """Raise INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY if the heartbeat is invalid."""
+    """Raise INVALID_REQUEST or STREAMS_INVALID_TOPOLOGY if a StreamsGroupHeartbeat request is
+    invalid or uses an unsupported feature.
+    """
     require(request.instance_id is None, "Static membership is not yet supported.")
     require(request.task_offsets is None, "TaskOffsets are not supported yet.")
     require(request.task_end_offsets is None, "TaskEndOffsets are not supported yet.")

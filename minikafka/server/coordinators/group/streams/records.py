@@ -49,13 +49,15 @@ STANDBY: Final = "standby"
 _TargetValue = target_value.StreamsGroupTargetAssignmentMemberValue
 _CurrentValue = current_value.StreamsGroupCurrentMemberAssignmentValue
 _FIRST_STATE: Final = 1
-"""The number of the first member state in the records of streams groups. In the records of consumer
-groups, the numbering starts at 0.
+"""The numeric code of the stable member state in the log records of streams groups. Their state
+codes start at 1, whereas those of consumer groups start at 0.
 """
 
 
 def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str) -> list[T]:
-    """Convert the tasks with the given role to a list of `ids_type`, a `TaskIds` class."""
+    """List the streams tasks that have the given role (active or standby), as one `ids_type`
+    message entry per subtopology.
+    """
     make: Any = ids_type
     return [
         make(subtopology_id=subtopology_id, partitions=sorted(indexes))
@@ -65,7 +67,9 @@ def task_ids(ids_type: type[T], tasks: Mapping[Source, Iterable[int]], role: str
 
 
 def read_tasks(active: Iterable[Any], standby: Iterable[Any]) -> Target:
-    """Convert lists of `TaskIds` to an assignment, merging repeated subtopologies."""
+    """Convert a message's lists of active and standby tasks to a dictionary that maps each (role,
+    subtopology id) pair to its partitions.
+    """
     tasks: Target = {}
     for role, listed in ((ACTIVE, active), (STANDBY, standby)):
         for each in listed:
@@ -95,7 +99,9 @@ def _write_current(assignment: CurrentAssignment) -> _CurrentValue:
 
 
 def _write_active(tasks: Partitions) -> list[current_value.TaskIds]:
-    """List the active tasks with their assignment epochs, which are needed to validate commits."""
+    """List a streams group member's active tasks for its assignment record. Each task includes the
+    epoch at which it was assigned, which is needed to validate offset commits.
+    """
     listed = task_ids(current_value.TaskIds, tasks, ACTIVE)
     for each in listed:
         each.assignment_epochs = [tasks[ACTIVE, each.subtopology_id][i] for i in each.partitions]
