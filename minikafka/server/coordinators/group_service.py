@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 def group_coordinators(
     settings: BrokerSettings, random: Random, broker: BrokerParts
 ) -> CoordinatorRuntime[GroupCoordinatorShard]:
-    """Create the runtime of the group coordinators. No shard is loaded until `start` is called."""
+    """Create the component that runs this broker's group coordinators. It loads no partition of
+    `__consumer_offsets` until its `start` method is called.
+    """
 
     def make_shard() -> GroupCoordinatorShard:
         # Imported on first use, because it would add a tenth to the startup time (ADR 16).

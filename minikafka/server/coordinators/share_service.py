@@ -18,9 +18,10 @@ logger = logging.getLogger("minikafka.coordinators")
 
 
 class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
-    """The runtime of the share coordinators, which also prunes their logs.
+    """Runs a broker's share coordinators, and periodically deletes obsolete records from their
+    logs.
 
-    Pruning is necessary because the topic has neither compaction nor a retention time.
+    This is necessary because `__share_group_state` has neither compaction nor a retention time.
     """
 
     __slots__ = ("_prune_interval_ms",)
@@ -42,7 +43,9 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
         self._prune_interval_ms = settings.share_coordinator_state_topic_prune_interval_ms
 
     def start(self) -> None:
-        """Load the shards that this broker leads and start pruning their logs periodically."""
+        """Start loading the share coordinators that this broker runs, and schedule the periodic
+        deletion of their obsolete log records.
+        """
         super().start()
         self._broker.age_clock.call_later(self._prune_interval_ms, self._prune)
 
@@ -56,11 +59,11 @@ class ShareCoordinators(CoordinatorRuntime["ShareCoordinatorShard"]):
 
 
 class _Pruning:
-    """A `Waiter` that deletes obsolete records from one partition of `__share_group_state`.
+    """Deletes obsolete records from one partition of `__share_group_state`.
 
-    It receives the first offset that is still needed, and advances the log start offset to that
-    offset. The offset is delivered only after the records that replace the obsolete ones are
-    committed.
+    The share coordinator calls `answer` with the first offset that it still needs, and this object
+    advances the log start offset to that offset. The call comes only after the records that replace
+    the obsolete ones are committed.
     """
 
     def __init__(self, replica: Any, broker: BrokerParts) -> None:

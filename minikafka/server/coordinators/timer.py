@@ -1,4 +1,5 @@
-"""Stores a coordinator shard's deadlines as plain values, which the runtime polls.
+"""Stores a coordinator's deadlines, such as session timeouts, in a heap that the coordinator
+runtime polls.
 
 A heartbeat postpones its member's deadline without touching the heap. If a heap entry comes due too
 early, it is pushed again with the current deadline. A thousand members therefore need only one
@@ -15,7 +16,9 @@ Key = tuple[str, ...]
 
 
 class CoordinatorTimer:
-    """A set of deadlines by key, in milliseconds of event loop time."""
+    """A coordinator's timers. Each timer has a key and a deadline in milliseconds of event loop
+    time.
+    """
 
     __slots__ = ("_due", "_heap", "_numbers", "_queued")
 
@@ -27,22 +30,21 @@ class CoordinatorTimer:
         self._numbers = count()
 
     def schedule(self, key: Key, due_ms: int) -> None:
-        """Set the deadline of `key`, replacing any previous deadline."""
+        """Set the deadline of the timer `key`, replacing any previous deadline."""
         self._due[key] = due_ms
         queued_ms = self._queued.get(key)
         if queued_ms is None or due_ms < queued_ms:
             self._push(key, due_ms)
 
     def cancel(self, key: Key) -> None:
-        """Remove the deadline of `key`, if it has one."""
         self._due.pop(key, None)
 
     def due(self, key: Key) -> int | None:
-        """Return the deadline of `key`, or None if it has none."""
+        """Return the deadline of the timer `key`, or None if that timer is not set."""
         return self._due.get(key)
 
     def take(self, key: Key, now_ms: int) -> bool:
-        """Remove the deadline of `key` if it has passed, and return whether it was removed."""
+        """Remove the timer `key` if its deadline has passed, and return whether it was removed."""
         due_ms = self._due.get(key)
         if due_ms is None or due_ms > now_ms:
             return False
@@ -50,11 +52,15 @@ class CoordinatorTimer:
         return True
 
     def next_deadline_ms(self) -> int | None:
-        """Return the earliest time at which a deadline can expire, or None if there are none."""
+        """Return the earliest time at which a timer may expire, or None if no timer is queued. The
+        result may be too early if a timer was postponed or cancelled.
+        """
         return self._heap[0][0] if self._heap else None
 
     def pop_expired(self, now_ms: int) -> Key | None:
-        """Remove and return the next key whose deadline has passed, or None if there is none."""
+        """Remove the next timer whose deadline has passed and return its key, or return None if no
+        timer has expired.
+        """
         while self._heap and self._heap[0][0] <= now_ms:
             queued_ms, _, key = heappop(self._heap)
             if self._queued.get(key) != queued_ms:

@@ -29,9 +29,11 @@ def transaction_coordinators(
     new_producer_id: Callable[[], int],
     markers: Callable[[], Waiter],
 ) -> CoordinatorRuntime[TransactionCoordinatorShard]:
-    """Create the runtime of the transaction coordinators. No shard is loaded until it is started.
+    """Create the component that runs this broker's transaction coordinators. It loads no partition
+    until its `start` method is called.
 
-    `new_producer_id` and the result of `markers` are passed to each shard's `TransactionRules`.
+    `new_producer_id` returns an unused producer id. `markers` returns the component that sends
+    commit and abort markers.
     """
 
     def transaction_version() -> int:

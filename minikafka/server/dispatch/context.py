@@ -23,7 +23,9 @@ _CORRELATION_ID = Struct(">i")
 
 
 class NodeContext:
-    """The context of a request on either a broker listener or a controller listener."""
+    """The header fields, connection and node components that a handler receives with a request, on
+    either a broker listener or a controller listener.
+    """
 
     __slots__ = (
         "api_key",
@@ -57,7 +59,8 @@ class NodeContext:
         self.encode = encode
 
     def encode_response(self, response: Message) -> list[Any]:
-        """Encode the response header and `response` as a list of bytes and file regions.
+        """Encode a response with its header, and return a list of byte strings and references to
+        ranges of log files.
 
         Raises `ProtocolError` if the response cannot be encoded in the request's version.
         """
@@ -67,7 +70,9 @@ class NodeContext:
         return parts
 
     def send_response(self, response: Message) -> None:
-        """Send the response to the client, without reading its file regions into memory."""
+        """Send a response to the client. Records that are stored in log files are sent without
+        being read into memory first.
+        """
         self.exchange.answer(self.encode_response(response))
 
     def now_ms(self) -> int:
@@ -96,13 +101,17 @@ class NodeContext:
 
     @property
     def caller(self) -> Caller:
-        """The client as a `Caller`, with which handlers check its permissions."""
+        """The client's principal and host, as an object with which request handlers check the
+        client's permissions.
+        """
         connection = self.exchange.connection
         return Caller(connection.principal, connection.peer[0], self.services.authorizer)
 
     @property
     def client_description(self) -> str:
-        """A description of the client for log messages about changes that it makes."""
+        """The client's principal, host and client id as text, for log messages about changes that
+        the client makes.
+        """
         return f"{self.principal} from {self.client_host}, client {self.client_id}"
 
     async def ask_controller(self, request: Message) -> Message:
@@ -139,7 +148,6 @@ class ForwardedContext(ControllerContext):
     __slots__ = ("_caller",)
 
     def __init__(self, caller: Caller, *context_args: Any) -> None:
-        """Create the context. The arguments after `caller` are passed on to `NodeContext`."""
         super().__init__(*context_args)
         self._caller = caller
 

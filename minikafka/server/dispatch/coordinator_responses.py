@@ -1,7 +1,7 @@
-"""The `Waiter` implementations with which coordinators send their responses.
+"""Objects that represent a pending request and send a coordinator's response to the client.
 
-A handler passes one of these objects to a coordinator and returns. The coordinator calls the object
-immediately, after replication, or much later, for example at the end of a rebalance.
+A request handler passes one of these objects to a coordinator and returns. The coordinator calls
+the object immediately, after replication, or much later, for example at the end of a rebalance.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ def _log_fenced(context: RequestContext, request: Any, error: KafkaError) -> Non
 
 
 class PendingResponse:
-    """The pending response to a request that a single coordinator answers."""
+    """A pending request that a single coordinator handles. The object sends that coordinator's
+    response or error to the client.
+    """
 
     __slots__ = ("_context", "_refusal", "_request")
 
@@ -49,7 +51,9 @@ class PendingResponse:
         respond(self._context, self._request, cast("Message", response), self._refusal)
 
     def fail(self, error: KafkaError) -> None:
-        """Send the API's error response for `error`."""
+        """Send the client an error response for its whole request. If the error fences the client,
+        log that too.
+        """
         if error.code in _FENCED:
             _log_fenced(self._context, self._request, error)
         refusal = self._refusal(self._context, self._request, error)
@@ -58,9 +62,9 @@ class PendingResponse:
 
 
 class CombinedResponse(PendingResponse):
-    """The pending response to a request whose parts are answered by different coordinators.
+    """A pending request whose parts, such as several groups, are handled by different coordinators.
 
-    When all `count` parts have arrived, `combine` builds the response from them.
+    When all `count` results have arrived, the function `combine` builds the response from them.
     """
 
     __slots__ = ("_combine", "_missing", "_parts")
@@ -81,14 +85,18 @@ class CombinedResponse(PendingResponse):
             self.answer(combine([]))
 
     def part(self, index: int, refuse: Callable[[KafkaError], Any]) -> PartialResponse:
-        """Return the `Waiter` that receives part `index` of the response.
+        """Return the object through which one coordinator delivers its result for part `index` of
+        the request.
 
-        If that part fails, the function `refuse` builds the part from the error.
+        If that coordinator reports an error, the function `refuse` converts the error into the
+        result.
         """
         return PartialResponse(self, index, refuse)
 
     def add(self, index: int, part: object) -> None:
-        """Store part `index`, and send the response if this was the last missing part."""
+        """Store one coordinator's result for part `index` of the request, and send the response if
+        all results have arrived.
+        """
         self._parts[index] = part
         self._missing -= 1
         if not self._missing:
@@ -96,7 +104,9 @@ class CombinedResponse(PendingResponse):
 
 
 class LongResponse(CombinedResponse):
-    """A `CombinedResponse` that may be very large and is therefore encoded in time slices."""
+    """A response that combines the results of several coordinators and may be very large. It is
+    encoded in small steps, so that other requests can run in between.
+    """
 
     __slots__ = ()
 
@@ -110,7 +120,9 @@ class LongResponse(CombinedResponse):
 
 
 class PartialResponse:
-    """The `Waiter` for one part of a `CombinedResponse`."""
+    """Receives one coordinator's result or error for a request that involves several coordinators,
+    and adds it to the combined response.
+    """
 
     __slots__ = ("_index", "_refuse", "_whole")
 

@@ -35,10 +35,11 @@ passes the request to `Dispatcher.handle`.
 
 
 class Dispatcher(Generic[ServicesT, ContextT]):
-    """Serves the requests of broker listeners or controller listeners, depending on `services`.
+    """Decodes the requests that arrive on a node's broker or controller listeners, and calls their
+    handlers.
 
-    If `interceptor` is set, it receives every request instead of `handle`. The test kit sets it,
-    and so does `metrics` for the few requests that it times.
+    If the attribute `interceptor` is set, that function receives every decoded request instead. The
+    test kit sets it, and so does the `metrics` package for the few requests that it times.
     """
 
     __slots__ = (
@@ -64,7 +65,9 @@ class Dispatcher(Generic[ServicesT, ContextT]):
     def __init__(
         self, services: BrokerServices | ControllerServices, modules: Mapping[ApiKey, str]
     ) -> None:
-        """Create the dispatcher. `modules` maps each served API to the module of its handler."""
+        """Create a request dispatcher. `modules` maps each API key that it serves to the module
+        that contains the API's handler.
+        """
         is_controller = isinstance(services, ControllerServices)
         self.services = cast("ServicesT", services)
         self.interceptor: Callable[[Api, ContextT, Message], None] | None = None
@@ -79,9 +82,11 @@ class Dispatcher(Generic[ServicesT, ContextT]):
             services.channels.serve_own = partial(self._serve_own_request, services)
 
     def serve(self, exchange: Exchange, frame: memoryview) -> None:
-        """Decode and handle one request frame, which excludes the size prefix.
+        """Decode and handle one request. `frame` contains the request's bytes without the size
+        prefix.
 
-        Raises `ProtocolError` for a request on which Kafka would close the connection.
+        Raises `ProtocolError` for a malformed or unsupported request, on which Kafka would close
+        the connection.
         """
         try:
             key, version, correlation_id, client_id_size = unpack_fixed(frame)
@@ -122,7 +127,12 @@ class Dispatcher(Generic[ServicesT, ContextT]):
         (self.interceptor or self.handle)(api, context, request)
 
     def handle(self, api: Api, context: NodeContext, request: Message) -> None:
-        """Call the API's handler and send its response, immediately or once it is ready."""
+        """Call the handler of a decoded request, and send its response immediately or once it is
+        ready.
+
+        An exception from the handler becomes an error response, unless it means that the request is
+        malformed.
+        """
         try:
             result = api.handler(context, request)
         except Exception as error:
@@ -213,7 +223,6 @@ class _OwnRequest(RequestContext):
         return THIS_NODE
 
     def send_response(self, response: Message) -> None:
-        """Pass the response to the callback without encoding it."""
         self._on_response(response)
 
 

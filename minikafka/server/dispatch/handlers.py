@@ -65,7 +65,9 @@ the resource types on which a whole request can be authorized.
 
 
 def refuse_with_error_code(context: NodeContext, request: Message, error: KafkaError) -> Message:
-    """Build the error response of an API whose response has a top-level `error_code`."""
+    """Build the response that fails a whole request with `error`, for an API whose response has a
+    top-level `error_code`.
+    """
     response = response_class(context.api_key)()
     response.error_code = int(error.code)  # type: ignore[attr-defined]  # checked when registered
     if hasattr(response, "error_message"):
@@ -119,7 +121,10 @@ def per_item(
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],
 ) -> list[Answer]:
-    """Call `serve` for each item of a request, and `refuse` for each item that raises an error."""
+    """Call `serve` for each item of a request, such as a topic, and return the results.
+
+    If `serve` raises `KafkaError` for an item, `refuse` builds that item's result from the error.
+    """
     answers = []
     for item in items:
         try:
@@ -134,7 +139,11 @@ def per_item_in_steps(
     serve: Callable[[Item], Answer],
     refuse: Callable[[Item, KafkaError], Answer],
 ) -> Steps[list[Answer]]:
-    """Work like `per_item` but yield after each item, for requests that can be very large."""
+    """Call `serve` for each item of a request that can be very large, and return the results.
+
+    If `serve` raises `KafkaError` for an item, `refuse` builds that item's result. This generator
+    yields after each item, so that other requests can run.
+    """
     answers: list[Answer] = []
     for item in items:
         answers += per_item((item,), serve, refuse)
@@ -145,9 +154,10 @@ def per_item_in_steps(
 def error_response(
     context: NodeContext, request: Message | None, refusal: Refusal, error: Exception
 ) -> Message | None:
-    """Build the response to a request whose handler raised `error`.
+    """Build the response to a request whose handler raised `error`, or return None if the request
+    gets no response.
 
-    Return None if the request gets no response.
+    An exception other than `KafkaError` is logged and reported as UNKNOWN_SERVER_ERROR.
     """
     if not isinstance(error, KafkaError):
         logger.error("%s v%d failed", context.api_key.name, context.version, exc_info=error)
@@ -166,12 +176,16 @@ def respond(context: NodeContext, request: Message, response: Message, refusal: 
 
 
 class Api:
-    """One served API with its handler, error response builder, permissions and compiled codecs."""
+    """One Kafka API that a node serves, with its handler, error response builder, required
+    permissions and message codecs.
+    """
 
     __slots__ = ("codecs", "handler", "key", "max_version", "min_version", "refusal", "rights")
 
     def __init__(self, key: ApiKey, advertised: tuple[int, int], module: str) -> None:
-        """Import `module` and look up the handler that it registers for `key`."""
+        """Import `module`, and look up the request handler that it registers for the API key
+        `key`.
+        """
         import_module(module)
         self.key = key
         self.handler, self.refusal, self.rights = _registered[key, module]
@@ -182,10 +196,11 @@ class Api:
         self.codecs: dict[int, Codec] = {}
 
     def codec(self, version: int) -> Codec:
-        """Return the codec for an API version, compiling it on first use.
+        """Return the request decoder, response encoder and header versions for one version of this
+        API.
 
-        Compiling lazily saves time, because a client uses only about fifteen APIs in one version
-        each.
+        The decoder and encoder are compiled on first use. That saves time, because a client uses
+        only about fifteen APIs in one version each.
         """
         found = self.codecs.get(version)
         if found is None:

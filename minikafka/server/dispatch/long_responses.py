@@ -1,4 +1,6 @@
-"""Builds and encodes large responses in time slices, so that other requests can run (ADR 41)."""
+"""Builds and encodes large responses in small steps, so that other requests can run in between (ADR
+41).
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,16 @@ from minikafka.server.dispatch.context import NodeContext
 from minikafka.server.dispatch.handlers import Refusal, error_response, respond
 
 _MAX_STRUCTS_PER_STEP: Final = 2000
-"""The maximum number of structs to encode in one step, which takes one or two milliseconds."""
+"""The maximum number of nested structures, such as partition entries, that are encoded in one step
+of a large response. A step takes one or two milliseconds.
+"""
 
 
 def respond_in_slices(
     context: NodeContext, request: Message, work: Steps[Message | None], refusal: Refusal
 ) -> None:
-    """Run the generator `work` in time slices, and send the response that it returns.
+    """Run the generator `work` in small steps between other requests, and send the response that it
+    returns.
 
     Nothing is sent if the generator returns None.
     """
@@ -41,7 +46,9 @@ def _respond(
 
 
 def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Steps[None]:
-    """Replace each array in `struct` with its encoded form, yielding after each element."""
+    """Replace each array of structures in a response with its encoded bytes. This generator yields
+    after each element, so that other requests can run.
+    """
     for name, element_type, elements in _unencoded_arrays(struct):
         encode, encoded = compile_element_encoder(message, element_type, version), EncodedArray()
         for element in elements:
@@ -53,7 +60,7 @@ def _encode_arrays(message: type[Message], version: int, struct: Struct) -> Step
 
 
 def _count(struct: Struct) -> int:
-    """Count the structs nested in `struct` that are not encoded yet.
+    """Count the structures nested in a protocol message that are not encoded yet.
 
     Counting stops early once the count exceeds `_MAX_STRUCTS_PER_STEP`.
     """
@@ -76,6 +83,8 @@ def _unencoded_arrays(struct: Struct) -> Iterator[tuple[str, type, list[Any]]]:
 
 @cache
 def _array_fields(struct_type: type) -> list[tuple[str, type]]:
-    """Return the name and element type of each field that is an array of structs."""
+    """Return the name and element type of each field of a protocol structure that is an array of
+    other structures.
+    """
     fields = fields_of(struct_type)
     return [(each.name, each.struct) for each in fields if each.is_array and each.struct]

@@ -15,9 +15,11 @@ unpack_fixed = Struct(">hhih").unpack_from
 
 
 def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[str | None, int]:
-    """Return the client id and the position of the request body. A `size` of -1 means null.
+    """Read the client id from a request header, and return it with the position at which the
+    request body starts.
 
-    Raises `ProtocolError` if the header is malformed or extends beyond the frame.
+    `size` is the client id's length in bytes, or -1 if it is null. Raises `ProtocolError` if the
+    header is malformed or extends beyond the request.
     """
     end = FIXED_BYTES + size
     if size == -1:
@@ -37,7 +39,9 @@ def read_client_id(frame: memoryview, size: int, header_version: int) -> tuple[s
 
 
 def _skip_tags(frame: memoryview, position: int) -> int:
-    """Return the position after the tagged fields of a v2 header. Kafka defines no such tags."""
+    """Skip the tagged fields of a version 2 request header, and return the position after them.
+    Kafka defines no tags for this header.
+    """
     try:
         count, position = uvarint(frame, position + 1, frame[position])
         for _ in range(count):

@@ -63,10 +63,11 @@ class Throttler:
         decode: Callable[[], tuple[Message, int]],
         size_bytes: int,
     ) -> None:
-        """Decode and handle a request of `size_bytes` bytes and charge it to the client's quotas.
+        """Decode and handle a request of `size_bytes` bytes, and charge it to the client's quotas
+        unless it is exempt.
 
-        The request time is the duration of this call. It is known only afterwards, so it throttles
-        the client's next request.
+        The duration of this call counts towards the `request_percentage` quota. The duration is
+        known only afterwards, so it can throttle only the client's next request.
         """
         began_ns = self._clock.now_ns()
         request, _ = decode()
@@ -105,7 +106,9 @@ class Throttler:
         return max(0, round((until - now) * 1000))
 
     def forget_usage(self) -> None:
-        """Reset all clients' usage and unmute their connections."""
+        """Reset the recorded quota usage of all clients, and resume reading from their throttled
+        connections.
+        """
         for meters in (self._produced, self.fetched, self._request_time):
             meters.clear()
         for connection in list(self._muted_until):
@@ -133,7 +136,9 @@ class Throttler:
 
 
 class MeteredContext(RequestContext):
-    """The context of a request that is subject to quotas. It sets the response's throttle time."""
+    """The context of a request that is subject to client quotas. It adds the client's throttle time
+    to the response.
+    """
 
     __slots__ = ("_throttler",)
 
@@ -151,12 +156,15 @@ class MeteredContext(RequestContext):
         self._throttler = throttler
 
     def meter(self, meters: Meters[Rate]) -> tuple[Rate, float] | None:
-        """Return the client's rate and limit for one type of quota, or None if it has no quota."""
+        """Return the object that measures the client's usage of one type of quota, together with
+        the limit. Return None if the client has no such quota.
+        """
         quotas = self.services.image.client_quotas
         return meters.of(quotas, self.principal.name, self.client_id or "", self.now_ms())
 
     def fetch_max_bytes(self, asked_bytes: int) -> int:
-        """Limit the size of a fetch to what the client's quota allows after an idle period.
+        """Return `asked_bytes`, reduced to the largest fetch that the client's quota allows after
+        an idle period.
 
         A larger fetch would always exceed the quota.
         """
@@ -193,9 +201,11 @@ class MeteredContext(RequestContext):
             self._throttler.mute(self.exchange.connection, rate.throttle_time_ms(limit, now_ms))
 
     def send_response(self, response: Any) -> None:
-        """Set the response's throttle time and send it.
+        """Send a response after setting its `throttle_time_ms` to the time for which the client's
+        connection stays muted.
 
-        A throttle time that the controller has already set also mutes the connection.
+        If the controller has already put a throttle time into the response, the connection is muted
+        for at least that long.
         """
         named_ms = getattr(response, "throttle_time_ms", None)
         if named_ms is not None:
@@ -204,9 +214,10 @@ class MeteredContext(RequestContext):
 
 
 def _is_exempt(context: RequestContext, request: Any) -> bool:
-    """Return whether a request is exempt from quotas.
+    """Return whether a request is exempt from client quotas.
 
-    Requests between brokers are exempt, and so is an ApiVersions request before authentication.
+    Requests between brokers are exempt if the sender has the CLUSTER_ACTION permission. An
+    ApiVersions request before SASL authentication is exempt too.
     """
     if context.api_key == ApiKey.API_VERSIONS:
         connection = context.exchange.connection

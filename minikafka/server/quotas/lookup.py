@@ -10,7 +10,9 @@ CONSUMER_BYTE_RATE: Final = "consumer_byte_rate"
 REQUEST_PERCENTAGE: Final = "request_percentage"
 CONTROLLER_MUTATION_RATE: Final = "controller_mutation_rate"
 _CLIENT_ID_MAX: Final = 256
-"""The length to which client ids are truncated, because clients can send arbitrarily long ids."""
+"""The length to which a client id is truncated when its quota usage is tracked, because clients can
+send arbitrarily long ids.
+"""
 
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
 QuotaGroup = tuple[str | None, str | None]
@@ -20,16 +22,18 @@ position matches any value.
 
 
 class Quota(NamedTuple):
-    """A limit per second, and the clients that share it."""
+    """A client quota: its limit per second, and the group of clients that share the limit."""
 
     limit: float
     group: QuotaGroup
 
 
 def find_quota(quotas: Quotas, key: str, user: str, client_id: str) -> Quota | None:
-    """Return the most specific quota for `key`, using Kafka's order of precedence, or None.
+    """Return the most specific quota of type `key` that applies to a user and client id, or None if
+    there is none.
 
-    A default entity, whose name is None, gives each user or client id a separate quota.
+    The order of precedence is the same as in Kafka. A default quota applies separately to each user
+    or client id.
     """
     own, default = ("client-id", client_id), ("client-id", None)
     named, unnamed = ("user", user), ("user", None)

@@ -10,11 +10,15 @@ from minikafka.server.quotas.rates import Rate, TokenBucket, Window
 M = TypeVar("M", Rate, TokenBucket)
 
 METERS_MAX: Final = 20_000
-"""The maximum number of meters. Beyond it, the least recently used meter is discarded."""
+"""The maximum number of client groups whose usage is tracked for one type of quota. Beyond this
+number, the usage of the least recently active group is discarded.
+"""
 
 
 class Meters(Generic[M]):
-    """Keeps a meter for each group of clients that has recently used the quota named `key`."""
+    """Tracks the recent usage of one type of quota, such as `producer_byte_rate`, for each group of
+    clients that shares a limit.
+    """
 
     __slots__ = ("_key", "_meters", "_new_meter", "window")
 
@@ -28,11 +32,12 @@ class Meters(Generic[M]):
         return len(self._meters)
 
     def clear(self) -> None:
-        """Discard the recorded usage of all clients."""
         self._meters.clear()
 
     def of(self, quotas: Quotas, user: str, client_id: str, now_ms: int) -> tuple[M, float] | None:
-        """Return a client's meter and its limit per second, or None if the client has no quota."""
+        """Return the object that measures a client's usage of this quota, together with the limit
+        per second. Return None if the client has no such quota.
+        """
         quota = find_quota(quotas, self._key, user, client_id)
         if quota is None:
             return None

@@ -47,8 +47,10 @@ class MutationQuota:
         self._must_wait |= not self._is_strict
 
     def throttle_time_ms(self, now_ms: int) -> int:
-        """Return the throttle time for the response.
+        """Return the throttle time for the response to a request that creates or deletes
+        partitions.
 
-        With a strict quota, the time is 0 unless the quota has rejected a change in this request.
+        If the quota is strict, which means that it rejects excess changes, the time is 0 unless a
+        change in this request was rejected.
         """
         return self._bucket.throttle_time_ms(self._limit, now_ms) if self._must_wait else 0

@@ -19,7 +19,7 @@ class Window(NamedTuple):
 
     @property
     def least_ms(self) -> int:
-        """The duration of the window without its current sample. This duration limits how large a
+        """The duration of the quota window minus one sample. This duration limits how large a
         client's burst can be.
         """
         return self.whole_ms - self.sample_ms
@@ -33,7 +33,9 @@ class _Sample:
 
 
 class Rate:
-    """Measures an amount per second. A sample expires one full window after its last event."""
+    """Measures a client's usage per second over a sliding window of samples. A sample expires one
+    full window after its last recorded usage.
+    """
 
     __slots__ = ("_samples", "_window")
 
@@ -56,7 +58,7 @@ class Rate:
         return not samples
 
     def throttle_time_ms(self, limit: float, now_ms: int, more: float = 0) -> int:
-        """Return the delay that brings the measured rate down to `limit`.
+        """Return how many milliseconds a client must wait for its measured rate to fall to `limit`.
 
         `more` is additional usage to include without recording it.
         """
@@ -68,8 +70,8 @@ class Rate:
 
 
 class TokenBucket:
-    """A token bucket whose capacity is the quota for one time window. Its balance can be
-    negative.
+    """A token bucket that holds a client's quota for one time window. A client can overdraw the
+    bucket and must then wait for it to refill.
     """
 
     __slots__ = ("_limit", "_spent", "_spent_at_ms", "_window")
@@ -85,11 +87,13 @@ class TokenBucket:
         self._limit, self._spent_at_ms = limit, now_ms
 
     def is_idle(self, now_ms: int) -> bool:
-        """Return whether the bucket has refilled completely."""
+        """Return whether the token bucket has refilled completely."""
         return not self._missing(self._limit, now_ms)
 
     def throttle_time_ms(self, limit: float, now_ms: int) -> int:
-        """Return the time until the bucket is no longer overdrawn."""
+        """Return the number of milliseconds until the token bucket's balance is no longer
+        negative.
+        """
         return _bounded(1000 * self._missing(limit, now_ms) / limit - self._window.whole_ms)
 
     def _missing(self, limit: float, now_ms: int) -> float:

@@ -43,11 +43,9 @@ _SCRIPTS = frozenset(_SCRIPT_NAMES.split())
 
 
 class CharacterSet(Protocol):
-    """The interface of all character classes."""
+    """The interface of a regular expression's character classes."""
 
-    def has(self, character: str) -> bool:
-        """Return whether the set contains `character`."""
-        ...
+    def has(self, character: str) -> bool: ...
 
 
 class Ranges:
@@ -56,8 +54,8 @@ class Ranges:
     __slots__ = ("_ranges",)
 
     def __init__(self, *ranges: str) -> None:
-        """Create the set from two-character strings, each with the first and last character of a
-        range.
+        """Create a character set from ranges. Each range is a two-character string that holds its
+        first and last character.
         """
         self._ranges = ranges
 
@@ -113,7 +111,6 @@ class CaseFolded:
         self._set = folded
 
     def has(self, character: str) -> bool:
-        """Return whether the set contains `character` or one of its case variants."""
         return any(self._set.has(each) for each in _cases(character))
 
 
@@ -130,8 +127,8 @@ def _cases(character: str) -> set[str]:
 
 
 def perl_class(letter: str, *, fold: bool = False) -> CharacterSet | None:
-    r"""Return the class for the letter of an escape such as `\d` or `\S`, or None if
-    there is none.
+    r"""Return the character class for the letter of an escape such as `\d` or `\S`, or None if the
+    letter names no class.
     """
     ranges = _ASCII_ONLY.get(letter.lower())
     return None if ranges is None else _class(Ranges(*ranges), fold, is_negated=letter.isupper())

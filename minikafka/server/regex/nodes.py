@@ -1,6 +1,7 @@
-"""The syntax tree of a pattern.
+"""The syntax tree of a regular expression.
 
-It omits captures and greediness, which do not affect a full match.
+The tree omits capture groups and greediness, because they do not affect whether a whole string
+matches.
 """
 
 from __future__ import annotations
@@ -25,31 +26,35 @@ class Assertion(IntFlag):
 
 
 class Character(NamedTuple):
-    """Matches one character from a set."""
+    """A regular expression node that matches one character from a set."""
 
     characters: CharacterSet
 
 
 class Anchor(NamedTuple):
-    """Matches the empty string at a position where a zero-width condition holds."""
+    """A regular expression node that matches the empty string where a condition such as `^`
+    holds.
+    """
 
     assertion: Assertion
 
 
 class Sequence(NamedTuple):
-    """Matches several nodes, one after the other."""
+    """A regular expression node that matches several subexpressions, one after the other."""
 
     parts: list[Node]
 
 
 class Choice(NamedTuple):
-    """Matches any one of several alternatives."""
+    """A regular expression node that matches any one of several alternatives."""
 
     branches: list[Node]
 
 
 class Repeat(NamedTuple):
-    """Matches a node from `least` to `most` times. If `most` is None, there is no upper limit."""
+    """A regular expression node that matches a subexpression from `least` to `most` times. If
+    `most` is None, there is no upper limit.
+    """
 
     repeated: Node
     least: int

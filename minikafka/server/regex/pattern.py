@@ -1,7 +1,8 @@
-"""Compiles a pattern to a nondeterministic automaton, which is made deterministic lazily.
+"""Compiles a regular expression to a nondeterministic automaton, which is made deterministic
+lazily.
 
-Matching takes one step per character for any pattern. A step visits each instruction at most once,
-and its result is cached.
+Matching takes one step per character for any expression. A step visits each of the automaton's
+instructions at most once, and its result is cached.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ from minikafka.server.regex.nodes import (
 from minikafka.server.regex.syntax import parse
 
 PROGRAM_MAX = 2_500
-"""The maximum number of instructions in a pattern, which bounds the work for each character."""
+"""The maximum number of instructions in a compiled regular expression. This limit bounds the work
+for each character of the text.
+"""
 CACHED_INSTRUCTIONS_MAX = 1 << 18
 """The size limit of a pattern's cache of automaton states, counted in instructions. The cache is
 cleared when it exceeds this limit.
@@ -32,10 +35,11 @@ _WORD = frozenset("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwx
 
 
 class _Instruction(NamedTuple):
-    """One state of the automaton, which continues at all of the instructions in `after`.
+    """One instruction of a compiled regular expression. Matching continues at all instructions
+    whose indexes are in `after`.
 
     If `characters` is set, the instruction consumes one character from that set. If `assertion` is
-    set, that zero-width condition must hold. An empty `after` means that the text has matched.
+    set, that zero-width condition must hold. An empty `after` marks the end of the expression.
     """
 
     after: tuple[int, ...]
@@ -49,7 +53,9 @@ class Pattern:
     __slots__ = ("_cached_size", "_has_assertions", "_program", "_start", "_steps")
 
     def __init__(self, pattern: str) -> None:
-        """Compile `pattern`. Raises `PatternError` if it is invalid or too large."""
+        """Compile the regular expression `pattern`. Raises `PatternError` if it is invalid or too
+        large.
+        """
         compiled = _Compiler(pattern)
         self._program = compiled.program
         self._start = frozenset((compiled.start,))
@@ -68,10 +74,12 @@ class Pattern:
                 return bool(end.value)
 
     def match_in_pieces(self, text: str) -> Generator[int, None, bool]:
-        """Match like `matches`, but as a generator, so that the caller can yield to the event loop.
+        """Return whether the regular expression matches all of `text`, as a generator that lets the
+        caller pause.
 
-        A large pattern can take a millisecond per character. After each step that was not cached,
-        the generator yields the number of instructions that it visited.
+        A large expression can take a millisecond per character. After each character whose
+        transition was not cached, the generator yields the number of automaton instructions that it
+        visited.
         """
         state, before, assertion = self._start, "", Assertion(0)
         for character in (*text, ""):
@@ -90,7 +98,8 @@ class Pattern:
     def _compute_step(
         self, state: frozenset[int], assertion: Assertion, character: str
     ) -> tuple[frozenset[int], int]:
-        """Compute and cache the automaton's state after it has read `character`.
+        """Compute and cache the state that the regular expression's automaton reaches from `state`
+        by reading `character`.
 
         Return that state and the number of instructions that were visited. At the end of the text,
         `character` is "", and a non-empty state means that the text has matched.
@@ -122,7 +131,9 @@ class Pattern:
 
 
 class _Compiler:
-    """Translates a syntax tree into instructions, working backwards from the end of the pattern."""
+    """Compiles a regular expression into automaton instructions, working backwards from the end of
+    the expression.
+    """
 
     def __init__(self, pattern: str) -> None:
         self._pattern = pattern
@@ -136,9 +147,10 @@ class _Compiler:
         return len(self.program) - 1
 
     def _add(self, node: Node, after: int) -> int:
-        """Emit the instructions that match `node` and then continue at the instruction `after`.
+        """Compile the regular expression node `node` into instructions that continue at index
+        `after` once the node has matched.
 
-        Return the index of the instruction at which matching `node` starts.
+        Return the index of the instruction at which matching the node starts.
         """
         match node:
             case Character(characters):

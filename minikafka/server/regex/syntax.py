@@ -30,9 +30,9 @@ from minikafka.server.regex.nodes import (
 )
 
 REPEAT_MAX = 1000
-"""The largest count that is allowed in `{n,m}`."""
+"""The largest count that a regular expression may use in the repetition operator `{n,m}`."""
 DEPTH_MAX = 100
-"""The maximum nesting depth of groups."""
+"""The maximum nesting depth of parentheses in a regular expression."""
 
 _BOUNDS = re.compile(r"\{(0|[1-9][0-9]*)(?:(,)(0|[1-9][0-9]*)?)?\}")
 _GROUP_NAME = re.compile(r"\(\?P?<([^>]*)>")
@@ -51,10 +51,8 @@ _ASSERTIONS = {
 
 
 class _Group:
-    """A parenthesized group that is being parsed.
-
-    It holds the alternatives that have been parsed so far, and the alternative that is being
-    parsed.
+    """A parenthesized group of a regular expression that is being parsed. It holds the completed
+    alternatives and the current alternative.
     """
 
     __slots__ = ("branches", "flags_outside", "sequence")
@@ -74,7 +72,9 @@ class _Group:
 
 
 def parse(pattern: str) -> Node:
-    """Parse `pattern` into a syntax tree. Raises `PatternError` if it is invalid."""
+    """Parse the regular expression `pattern` into a syntax tree. Raises `PatternError` if it is
+    invalid.
+    """
     return _Parser(pattern).parse()
 
 
@@ -112,7 +112,9 @@ class _Parser:
         return self._groups[0].close()
 
     def _add_one(self, character: str) -> None:
-        """Parse one element that matches a single character or a zero-width condition."""
+        """Parse the next literal, character class, escape sequence or anchor of the regular
+        expression, and add it to the current alternative.
+        """
         sequence = self._groups[-1].sequence
         if character == "[":
             sequence.append(Character(self._bracket()))
@@ -232,8 +234,8 @@ class _Parser:
             sequence.append(Character(found) if found else self._literal(self._one_escaped()))
 
     def _class_escape(self) -> CharacterSet | None:
-        r"""Parse a class escape such as `\d` or `\pL`, or return None if there is none at this
-        position.
+        r"""Parse an escape for a character class, such as `\d` or `\pL`. Return None if the escape
+        at the parser's position is of another kind.
         """
         pattern, start, fold = self._pattern, self._at, "i" in self._flags
         letter = pattern[start + 1 : start + 2]

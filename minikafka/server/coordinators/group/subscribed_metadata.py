@@ -18,9 +18,9 @@ _NO_TOPICS = 0
 
 
 class TopicsView:
-    """The group coordinator's view of the topics in the metadata image.
+    """The group coordinator's view of the topics in the cluster metadata.
 
-    A topic's hash is cached until `forget` is called for that topic.
+    The view caches a hash of each topic's metadata until `forget` is called for that topic.
     """
 
     __slots__ = ("_digests", "_image", "_names", "names_version", "version")
@@ -46,7 +46,6 @@ class TopicsView:
                 self.names_version += 1
 
     def names(self) -> list[str]:
-        """Return the names of all topics."""
         return list(self._image.topics)
 
     def ids(self, names: Collection[str]) -> dict[str, UUID]:
@@ -65,7 +64,9 @@ class TopicsView:
         return 0 if topic is None else len(topic.partitions)
 
     def named(self, partitions: Mapping[UUID, Iterable[int]]) -> list[tuple[UUID, str, list[int]]]:
-        """Return the id, name and sorted partitions of each topic that still exists."""
+        """Convert a mapping of topic ids to partitions into a list of (topic id, topic name, sorted
+        partitions). Deleted topics are omitted.
+        """
         return [
             (topic_id, name, sorted(indexes))
             for topic_id, indexes in partitions.items()
@@ -73,11 +74,15 @@ class TopicsView:
         ]
 
     def by_name(self, partitions: Mapping[UUID, Iterable[int]]) -> dict[str, Iterable[int]]:
-        """Return the partitions keyed by topic name, omitting deleted topics."""
+        """Convert a mapping of topic ids to partitions into one that is keyed by topic name.
+        Deleted topics are omitted.
+        """
         return {name: indexes for _, name, indexes in self.named(partitions)}
 
     def subscribed_topic(self, topic_id: UUID, *, with_racks: bool) -> SubscribedTopic:
-        """Return an existing topic's partition count and racks as input for an assignor."""
+        """Return a topic's partition count as input for a partition assignor. If `with_racks` is
+        true, also include the racks of its replicas.
+        """
         topic = self._image.topics_by_id[topic_id]
         return SubscribedTopic(len(topic.partitions), self._racks(topic) if with_racks else ())
 

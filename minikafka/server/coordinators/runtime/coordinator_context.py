@@ -1,12 +1,13 @@
-"""Runs one coordinator shard and holds its responses until their records are committed.
+"""Runs the coordinator of one internal topic partition, and holds its responses until their records
+are committed.
 
     loading  The log is being replayed. Requests fail with COORDINATOR_LOAD_IN_PROGRESS.
     active   Each operation's records are appended and replayed. Its responses wait until the
              high watermark has passed all records appended so far.
     closed   The partition has moved or is unreadable. Requests fail with NOT_COORDINATOR.
 
-The shard's state always matches the log. If an append fails, only the requests that the operation
-would have answered fail.
+The coordinator's state machine (its shard) always matches the log. If an append fails, only the
+requests that the operation would have responded to fail.
 """
 
 from __future__ import annotations
@@ -53,7 +54,11 @@ _APPEND_ERRORS = {
 
 
 class CoordinatorContext(Generic[ShardT]):
-    """Runs one shard. While it is not active, requests fail with the error in `unavailable`."""
+    """Loads and runs the coordinator of one partition of an internal topic.
+
+    While the coordinator is loading or closed, requests fail with the error code in the attribute
+    `unavailable`.
+    """
 
     __slots__ = (
         "_broker",
@@ -97,22 +102,27 @@ class CoordinatorContext(Generic[ShardT]):
         self._timer_ms = 0
 
     def now(self) -> CurrentTime:
-        """Return the current time on the event loop's monotonic clock and on the wall clock."""
         broker = self._broker
         return CurrentTime(int(broker.loop.time() * 1000), broker.wall_clock.now_ms())
 
     @property
     def shard(self) -> ShardT:
-        """The shard, for inspection. Its state includes records that are not committed yet."""
+        """The coordinator's state machine, for inspection. Its state includes records that are not
+        committed yet.
+        """
         return self._shard
 
     @property
     def is_active(self) -> bool:
-        """Whether the shard is loaded and this broker still leads its partition."""
+        """Whether the coordinator has loaded its partition and this broker still leads that
+        partition.
+        """
         return self.unavailable is None and self.replica.is_leader
 
     def require_active(self) -> None:
-        """Raise COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR unless the shard is active."""
+        """Raise COORDINATOR_LOAD_IN_PROGRESS if the coordinator is still loading, and
+        NOT_COORDINATOR if it is closed or this broker no longer leads its partition.
+        """
         if not self.is_active:
             raise KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR)
 
@@ -124,7 +134,8 @@ class CoordinatorContext(Generic[ShardT]):
         return bool(self.replica.log.log_start_offset == self.replica.log.log_end_offset)
 
     def load_piece(self) -> bool:
-        """Load the next part of the log and return whether loading has finished or failed.
+        """Load the next part of the coordinator's log, and return whether loading has finished or
+        failed.
 
         Raises OSError if the process is out of file descriptors, in which case the call can be
         retried.
@@ -159,9 +170,11 @@ class CoordinatorContext(Generic[ShardT]):
     def write(
         self, waiter: Waiter, operation: Callable[[ShardT, Decision, CurrentTime], None]
     ) -> None:
-        """Run `operation` on the coordinator shard, and append the records that it produces.
+        """Run `operation` on the coordinator's state machine, and append the records that it
+        produces.
 
-        `waiter` is answered by this operation or by a later operation.
+        `waiter` is the pending request. It receives its response from this operation or a later
+        one. It fails if the coordinator is not active or the operation raises `KafkaError`.
         """
         if not self.is_active:
             waiter.fail(KafkaError(self.unavailable or ErrorCode.NOT_COORDINATOR))
@@ -174,17 +187,18 @@ class CoordinatorContext(Generic[ShardT]):
         self._apply(decision, now)
 
     def read(self, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Run `query` on the coordinator shard, and pass its result to `waiter`.
+        """Run `query` on the coordinator's state machine, and send the result to the pending
+        request `waiter`.
 
-        The result is delivered once the state that the query has read is committed.
+        The result is sent once the state that the query has read is committed.
         """
         self.write(waiter, lambda shard, decision, _: decision.answer(waiter, query(shard)))
 
     def end_transaction(self, producer_id: int, *, committed: bool) -> None:
-        """Notify the shard that a transaction marker was appended to its partition.
+        """Notify the coordinator that a commit or abort marker was appended to its partition.
 
-        The loader stops at the offset where the log ended when loading began. Only markers can be
-        appended during loading, and they are replayed afterwards.
+        If the coordinator is still loading, the marker is applied after loading, because loading
+        reads only the records that existed when it began.
         """
         if self.unavailable is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
             self._late_markers.append((producer_id, committed))
@@ -193,7 +207,11 @@ class CoordinatorContext(Generic[ShardT]):
             self._shard.replay_end_transaction(producer_id, wall_ms, committed=committed)
 
     def remove_expired(self) -> Steps[None]:
-        """Delete the shard's entries that have exceeded their retention time."""
+        """Delete the coordinator's expired data, such as old offsets, and its data for deleted
+        topics.
+
+        This generator yields after each small part of the work, so that other requests can run.
+        """
         yield from self.remove_deleted_topics()
         keys = self._shard.expirable() if self.is_active else []
         for at in range(0, len(keys), _KEYS_PER_STEP):
@@ -205,7 +223,9 @@ class CoordinatorContext(Generic[ShardT]):
             yield
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Notify the shard that the metadata of these topics has changed."""
+        """Notify the coordinator that the metadata of the named topics has changed. If a deleted
+        topic has been recreated, also remove the old topic's data.
+        """
         self._shard.on_topics_changed(names)
         if not self._broker.image.topics.keys().isdisjoint(self._deleted_topics):
             # A deleted topic was recreated. Remove the old topic's data before anything is
@@ -213,11 +233,15 @@ class CoordinatorContext(Generic[ShardT]):
             self._remove_deleted_topics_now()
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Remember deleted topics until `remove_deleted_topics` runs or the shard is loaded."""
+        """Remember that the named topics were deleted, so that `remove_deleted_topics` can remove
+        the coordinator's data for them.
+        """
         self._deleted_topics.update(dict.fromkeys(names))
 
     def remove_deleted_topics(self) -> Steps[None]:
-        """Delete the shard's data for the topics that were passed to `on_topics_deleted`."""
+        """Write tombstones for the coordinator's data about deleted topics. This generator yields
+        after each batch of tombstones, so that other requests can run.
+        """
         while self._deleted_topics and self.is_active:
             decision = Decision()
             self._shard.on_topics_deleted(self._deleted_topics, decision)
@@ -232,9 +256,11 @@ class CoordinatorContext(Generic[ShardT]):
             pass
 
     def _apply(self, decision: Decision, now: CurrentTime) -> bool:
-        """Append and replay a decision's records and send or defer its responses.
+        """Append a coordinator operation's records to the log, and apply them to the coordinator's
+        state.
 
-        Return False if the append failed.
+        The operation's responses are sent once the log is committed up to its current end. Return
+        False if the append failed.
         """
         is_written = not decision.records or self._append(decision, now)
         self._schedule_timer()
@@ -293,7 +319,9 @@ class CoordinatorContext(Generic[ShardT]):
     # -- waiting for the replicas: a delayed operation ---------------------------------------------
 
     def try_complete(self) -> None:
-        """Send the deferred responses whose records the high watermark has passed."""
+        """Send the coordinator's waiting responses whose records are now below the high
+        watermark.
+        """
         passed = self._deferred.take_committed(self.replica.high_watermark)
         if not self._deferred:
             self._release()
@@ -301,7 +329,9 @@ class CoordinatorContext(Generic[ShardT]):
             _answer(waiter, response)
 
     def expire(self) -> None:
-        """Fail the deferred responses that have timed out. Their records may still commit."""
+        """Fail the requests whose coordinator records were not replicated in time with
+        COORDINATOR_NOT_AVAILABLE. The records may still be committed later.
+        """
         deferred = self._deferred
         now_ms = self.now().monotonic_ms
         late = []
@@ -316,7 +346,9 @@ class CoordinatorContext(Generic[ShardT]):
             waiter.fail(KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
 
     def fail(self, error: KafkaError) -> None:
-        """Fail all deferred responses after an internal error in `try_complete` or `expire`."""
+        """Fail all requests that are waiting for the coordinator's records to be replicated. The
+        purgatory calls this method after an unexpected error.
+        """
         self._release()
         for _, (waiter, _) in self._deferred.take_all():
             waiter.fail(error)
@@ -328,7 +360,9 @@ class CoordinatorContext(Generic[ShardT]):
     # -- timers -----------------------------------------------------------------------------------
 
     def _schedule_timer(self) -> None:
-        """Make sure that one event loop timer is set for the shard's earliest deadline."""
+        """Make sure that an event loop timer fires no later than the coordinator's earliest
+        deadline, if it has one.
+        """
         due_ms = self._shard.next_deadline_ms()
         if due_ms is None or (self._timer is not None and self._timer_ms <= due_ms):
             return
@@ -354,7 +388,9 @@ class CoordinatorContext(Generic[ShardT]):
     # -- closing ----------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """Fail all pending requests with NOT_COORDINATOR, on loss of leadership or shutdown."""
+        """Stop the coordinator, and fail its pending requests with NOT_COORDINATOR. This happens
+        when the broker loses the partition's leadership or shuts down.
+        """
         deferred = [waiter for _, (waiter, _) in self._deferred.take_all()]
         waiters: dict[int, Waiter] = {id(waiter): waiter for waiter in deferred}
         waiters.update((id(waiter), waiter) for waiter in self._shard.waiters())

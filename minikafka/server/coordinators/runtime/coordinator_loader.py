@@ -1,4 +1,6 @@
-"""Loads a shard from its log in small steps, so that the broker can serve requests meanwhile."""
+"""Loads a coordinator's state from its log in small steps, so that the broker can serve requests
+meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,8 @@ keeps a step within a few milliseconds.
 
 
 class CoordinatorLoader:
-    """Replays a log into a shard, up to the offset where the log ended when loading began.
+    """Rebuilds a coordinator's state by replaying its log, up to the offset where the log ended
+    when loading began.
 
     For a compacted topic, only the latest record of each key is replayed. Otherwise every record is
     replayed as it is read.
@@ -58,10 +61,13 @@ class CoordinatorLoader:
         self._end_offset = log.log_end_offset
         self._latest = LatestRecords()
         self._remaining: list[Entry] | None = None
-        """The entries left to replay, in reverse order, or None while the log is being read."""
+        """The records and batches left to replay, in reverse order, or None while the log is being
+        read.
+        """
 
     def load_piece(self) -> bool:
-        """Read or replay the next part of the log and return whether loading is complete.
+        """Read or replay the next part of the coordinator's log, and return whether loading is
+        complete.
 
         Raises OSError, CorruptRecordError, or ProtocolError for a record that cannot be decoded.
         """
@@ -74,9 +80,10 @@ class CoordinatorLoader:
         return self._replay_piece(self._remaining)
 
     def _read_piece(self, size_bytes: int, add: Callable[[BatchHeader, bytes], None]) -> bool:
-        """Read the next batches of the log and pass them to `add`.
+        """Read about `size_bytes` of the coordinator's log, and pass each record batch to the
+        callback `add`.
 
-        Return whether the loader has reached the offset at which it stops.
+        Return whether all records that existed when loading began have been read.
         """
         if self._offset >= self._end_offset:
             return True
@@ -100,7 +107,9 @@ class CoordinatorLoader:
         return bool(offset >= self._end_offset)
 
     def _replay_piece(self, remaining: list[Entry]) -> bool:
-        """Replay the next few entries and return whether all entries have been replayed."""
+        """Apply the next few records in `remaining` to the coordinator's state, and return whether
+        none are left.
+        """
         replayed = 0
         while remaining and replayed < _PIECE_RECORDS:
             entry = remaining.pop()
@@ -131,7 +140,9 @@ class CoordinatorLoader:
             self._shard.replay(decoded, record.timestamp)
 
     def _decode(self, record: Record) -> CoordinatorRecord | None:
-        """Decode a record, or return None if its type is from a newer broker version."""
+        """Decode a record of the coordinator's topic. Return None if the record type is unknown,
+        which means that a newer broker version wrote it.
+        """
         schemas = self._shard.schemas
         try:
             about = schemas.decode_key(record.key or b"")

@@ -1,8 +1,10 @@
-"""Manages a broker's shards of one internal topic: routes keys to them and follows leadership.
+"""Runs a broker's coordinators for one internal topic, routes requests to them and follows
+leadership changes.
 
-A shard is loaded as soon as this broker leads its partition, even without requests, so that offsets
-expire and members time out. The shard's modules are not imported until the topic exists, because
-many brokers in tests never serve a group.
+Each partition of the topic has one state machine, called a shard. A shard is loaded as soon as this
+broker leads its partition, even without requests, so that offsets expire and members time out. The
+shard's modules are not imported until the topic exists, because many brokers in tests never serve a
+group.
 """
 
 from __future__ import annotations
@@ -43,19 +45,22 @@ def java_hash(text: str) -> int:
 
 @lru_cache(maxsize=256)  # Hashing would take a tenth of a heartbeat's time.
 def partition_for(key: str, count: int) -> int:
-    """Return the internal topic's partition for a group id, transactional id or share key.
+    """Return the partition of a coordinator's internal topic that owns a group id, transactional id
+    or share partition key.
 
-    As in Kafka, this uses the absolute value of the hash, whereas the producer's partitioner clears
-    the sign bit. The minimum 32-bit integer has no absolute value in Java and maps to 0.
+    As in Kafka, this uses the absolute value of the key's Java hash code, whereas the producer's
+    partitioner clears the sign bit. The minimum 32-bit integer has no absolute value in Java and
+    maps to 0.
     """
     value = java_hash(key)
     return 0 if value == -(1 << 31) else abs(value) % count
 
 
 class CoordinatorRuntime(Generic[ShardT]):
-    """The coordinator shards of `topic` on this broker, which are loaded one at a time.
+    """Runs a coordinator for each partition of an internal topic that this broker leads.
 
-    `make_shard` creates an empty shard.
+    The partitions are loaded one at a time. The function `make_shard` creates the empty state
+    machine of one partition.
     """
 
     __slots__ = (
@@ -84,7 +89,9 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._is_open = False
 
     def start(self) -> None:
-        """Load the shards that this broker leads and start following leadership changes."""
+        """Start loading the coordinators of the partitions that this broker leads, and follow
+        leadership changes from now on.
+        """
         assert not self._is_open, "the coordinator runtime is already started"
         self._is_open = True
         for index in range(self.partition_count):
@@ -93,7 +100,6 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     @property
     def is_open(self) -> bool:
-        """Whether the runtime has been started and not closed yet."""
         return self._is_open
 
     @property
@@ -103,7 +109,9 @@ class CoordinatorRuntime(Generic[ShardT]):
         return 0 if topic is None else len(topic.partitions)
 
     def partition_for(self, key: str) -> int | None:
-        """Return the partition that owns `key`, or None if the topic does not exist yet."""
+        """Return the internal topic's partition that owns `key`, such as a group id, or None if the
+        topic does not exist yet.
+        """
         count = self.partition_count
         return partition_for(key, count) if count else None
 
@@ -113,27 +121,31 @@ class CoordinatorRuntime(Generic[ShardT]):
         waiter: Waiter,
         operation: Callable[[ShardT, Decision, CurrentTime], None],
     ) -> None:
-        """Run `operation` on the shard that owns `key`.
+        """Run `operation` on the coordinator that owns `key`, such as a group id, and append the
+        resulting records.
 
-        `waiter` fails with COORDINATOR_NOT_AVAILABLE if the topic does not exist, NOT_COORDINATOR
-        if another broker leads the partition, and COORDINATOR_LOAD_IN_PROGRESS while the shard is
-        loading.
+        The pending request `waiter` fails with COORDINATOR_NOT_AVAILABLE if the internal topic does
+        not exist, NOT_COORDINATOR if this broker does not lead the key's partition, and
+        COORDINATOR_LOAD_IN_PROGRESS while that partition is loading.
         """
         context = self._context(key, waiter)
         if context is not None:
             context.write(waiter, operation)
 
     def read(self, key: str, waiter: Waiter, query: Callable[[ShardT], object]) -> None:
-        """Run `query` on the shard that owns `key`, and pass its result to `waiter`.
+        """Run `query` on the coordinator that owns `key`, such as a group id, and send the result
+        to the pending request `waiter`.
 
-        `waiter` can fail with the same errors as in `write`.
+        The request fails if that coordinator is unavailable, still loading or on another broker.
         """
         context = self._context(key, waiter)
         if context is not None:
             context.read(waiter, query)
 
     def end_transaction(self, index: int, producer_id: int, *, committed: bool) -> None:
-        """Notify the shard of partition `index` that a transaction marker was appended."""
+        """Notify the coordinator of partition `index` that a commit or abort marker was appended to
+        its log. Do nothing if this broker does not run that coordinator.
+        """
         context = self._contexts.get(index)
         if context is not None:
             context.end_transaction(producer_id, committed=committed)
@@ -158,14 +170,18 @@ class CoordinatorRuntime(Generic[ShardT]):
         return None if context is None else context.epoch
 
     def contexts(self) -> Iterator[CoordinatorContext[ShardT]]:
-        """Return the `CoordinatorContext` of each partition of the topic that this broker leads."""
+        """Return an iterator over the coordinators that this broker runs for the internal topic,
+        including those that are still loading.
+        """
         return iter(list(self._contexts.values()))
 
     # -- leadership -------------------------------------------------------------------------------
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Apply a committed metadata change, which this broker's replicas must already have
-        applied.
+        """Update the coordinators after a committed change of the cluster metadata.
+
+        Coordinators are loaded or unloaded as leadership moves, and are notified of changed and
+        deleted topics. The broker must apply the change to its replicas first.
         """
         if not self._is_open:
             return
@@ -183,7 +199,8 @@ class CoordinatorRuntime(Generic[ShardT]):
             run_in_slices(self._in_each(CoordinatorContext.remove_deleted_topics))
 
     def replica_started(self, topic: str, index: int) -> None:
-        """Load the coordinator shard of a replica that has just started.
+        """Load a coordinator if the replica that has just started leads a partition of the
+        coordinators' internal topic.
 
         A replica can start some time after the metadata change that made this broker its leader.
         """
@@ -216,7 +233,9 @@ class CoordinatorRuntime(Generic[ShardT]):
     # -- loading ----------------------------------------------------------------------------------
 
     def _load(self, context: CoordinatorContext[ShardT]) -> None:
-        """Activate an empty shard immediately, or queue a nonempty shard for loading."""
+        """Queue a coordinator's partition for loading. If its log is empty, activate the
+        coordinator immediately instead.
+        """
         if context.is_empty:
             context.load_piece()
             return
@@ -225,7 +244,9 @@ class CoordinatorRuntime(Generic[ShardT]):
             self._load_piece()
 
     def _load_piece(self) -> None:
-        """Run one loading step of the first queued shard and yield to the event loop."""
+        """Load the next part of the first coordinator partition in the queue, and schedule the
+        following step on the event loop.
+        """
         try:
             loaded = self._loading[0].load_piece()
         except OSError:
@@ -258,7 +279,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             yield from work(context)
 
     def close(self) -> None:
-        """Unload all shards and fail their pending requests when the broker shuts down."""
+        """Unload all coordinators and fail their pending requests when the broker shuts down."""
         self._is_open = False
         for index in list(self._contexts):
             self._unload(index)

@@ -1,4 +1,6 @@
-"""The interfaces that the coordinator runtime requires from shards and from the broker."""
+"""The interfaces that the coordinator runtime requires from a coordinator's state machine and from
+the broker.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +20,19 @@ class CoordinatorShard(Protocol):
 
     @property
     def schemas(self) -> Schemas:
-        """The record types of the shard's topic."""
+        """The record types of the coordinator's internal topic."""
         ...
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Apply a record from the log to the state."""
+        """Apply a record from the coordinator's log to its in-memory state. `wall_ms` is the
+        record's timestamp.
+        """
         ...
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Handle a record that belongs to a producer's open transaction."""
+        """Handle a record in the coordinator's log that belongs to a producer's open
+        transaction.
+        """
         ...
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
@@ -34,40 +40,50 @@ class CoordinatorShard(Protocol):
         ...
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Undo the in-memory changes of a decision whose records could not be appended.
+        """Undo the in-memory changes of a coordinator operation whose records could not be appended
+        to the log.
 
-        The runtime then fails all waiters in the decision. The shard may add more waiters to it.
+        Afterwards, the caller fails every request in `decision.answers`. This method may add more
+        requests to that list.
         """
         ...
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """Prepare to serve requests after the whole log has been replayed."""
+        """Prepare the coordinator to serve requests after its whole log has been replayed."""
         ...
 
     def waiters(self) -> Iterator[Waiter]:
-        """Yield the requests that the shard is holding, such as a pending JoinGroup."""
+        """Yield the requests that the coordinator has not responded to yet, such as a pending
+        JoinGroup.
+        """
         ...
 
     def next_deadline_ms(self) -> int | None:
-        """Return the event loop time at which `expire_timers` must next be called, or None."""
+        """Return the coordinator's earliest timer deadline in milliseconds of event loop time, or
+        None if it has no timers.
+        """
         ...
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Handle expired timers.
+        """Handle the coordinator's expired timers, such as session or transaction timeouts.
 
-        Each call handles only one group, so that a failed write does not affect other groups.
+        A call may handle only some of them, because the caller repeats it until no deadline has
+        passed. The group coordinator handles one group per call, so that a failed write does not
+        affect other groups.
         """
         ...
 
     def expirable(self) -> list[Any]:
-        """Return the keys of all entries that could expire."""
+        """Return the keys, such as group ids or transactional ids, whose data the coordinator
+        should check for expiry.
+        """
         ...
 
     def remove_expired(self, decision: Decision, now: CurrentTime, keys: Collection[Any]) -> None:
-        """Add tombstones for the entries that have exceeded their retention time.
+        """Add tombstones for the coordinator's data that has exceeded its retention time.
 
-        `keys` is a subset of the result of `expirable`. Some of those entries may have been deleted
-        since.
+        Only the given `keys`, such as group ids, are checked. They come from an earlier call of
+        `expirable`, so some of them may no longer exist.
         """
         ...
 
@@ -76,7 +92,11 @@ class CoordinatorShard(Protocol):
         ...
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Add tombstones for the data of deleted topics. See `MAX_TOMBSTONES_PER_STEP`."""
+        """Add tombstones for the coordinator's data about deleted topics.
+
+        The method may stop after `MAX_TOMBSTONES_PER_STEP` tombstones, in which case it is called
+        again.
+        """
         ...
 
 
@@ -95,7 +115,9 @@ class ReplicaManager(Protocol):
     """The component that holds this broker's replicas."""
 
     def partition(self, topic: str, index: int) -> Any:
-        """Return a local replica. Raises `KafkaError` if this broker does not host it."""
+        """Return this broker's replica of a partition. Raises `KafkaError` if the broker has no
+        such replica.
+        """
         ...
 
     def storage_failed(self, partition: Any, error: OSError) -> None:
@@ -109,7 +131,11 @@ class RecordAppender(Protocol):
     def append_own_batch(
         self, partition: Any, batch: memoryview, header: BatchHeader, wall_ms: int
     ) -> Any:
-        """Append a batch with acks=all and wake waiting fetches. Raises `KafkaError`."""
+        """Append a record batch that the broker itself has built to a partition, and wake waiting
+        fetches.
+
+        The append is checked like a Produce request with acks=all. Raises `KafkaError` if it fails.
+        """
         ...
 
 
@@ -117,11 +143,13 @@ class Purgatory(Protocol):
     """The component that holds delayed operations until they complete or time out."""
 
     def park(self, operation: Any, wait_ms: int) -> None:
-        """Hold `operation` and call its `expire` method after `wait_ms`."""
+        """Keep a delayed operation waiting, and call its `expire` method after `wait_ms` unless it
+        is released earlier.
+        """
         ...
 
     def release(self, operation: Any) -> None:
-        """Stop holding `operation` and cancel its timeout."""
+        """Remove a delayed operation from the purgatory and cancel its timeout."""
         ...
 
 
@@ -138,17 +166,15 @@ class BrokerParts(NamedTuple):
 
 
 class CoordinatorConfig(NamedTuple):
-    """The settings of a coordinator runtime. Each kind of coordinator has its own broker
-    settings.
-    """
+    """The settings of the group, transaction or share coordinators on a broker."""
 
     write_timeout_ms: int
     """The maximum time that a response waits for its records to be replicated."""
     codec: int
-    """The compression codec of the record batches."""
+    """The compression codec of the record batches that the coordinator writes."""
     expiration_interval_ms: int
-    """The interval between calls of the shard's `remove_expired`."""
+    """The interval at which the coordinator deletes expired data, such as old offsets."""
     is_compacted: bool = True
-    """Whether the coordinator's topic is compacted. If it is not, loading replays every record and
-    passes the record's offset to the shard.
+    """Whether the coordinator's topic is compacted. If it is not, the coordinator replays every
+    record while loading and receives each record's offset.
     """

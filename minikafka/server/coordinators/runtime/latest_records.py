@@ -1,8 +1,8 @@
 """Reduces a coordinator's log to the latest record of each key, as compaction would.
 
-The log cleaner may already have removed all older records, so a shard must reach the same state
-without them. This also implements Kafka's rule for transactional offsets: of two commits, the one
-with the later record wins, regardless of the order of their markers.
+The log cleaner may already have removed all older records, so a coordinator must reach the same
+state without them. This module also implements Kafka's rule for transactional offsets: of two
+commits, the one with the later record wins, regardless of the order of their markers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class PendingRecord(NamedTuple):
-    """A record of a transaction that has no marker yet."""
+    """A record in a coordinator's log whose transaction has not been committed or aborted yet."""
 
     offset: int
     producer_id: int
@@ -31,39 +31,45 @@ class PendingRecord(NamedTuple):
 
 
 class UndecodedBatch(NamedTuple):
-    """A batch that is kept undecoded until it is replayed as a whole."""
+    """A record batch from a coordinator's log that stays undecoded until all of its records are
+    replayed together.
+    """
 
     base_offset: int
     batch: bytes
 
 
 Entry = Record | PendingRecord | UndecodedBatch
-"""A record or batch to replay. The first field of each type is its offset in the log."""
+"""A record or batch that a loading coordinator has to replay. The first field of each type is its
+offset in the log.
+"""
 
 _offset_of = itemgetter(0)
 
 
 class LatestRecords:
-    """Collects the latest records while one log is being read.
+    """Collects the latest record of each key while a coordinator's log is being read.
 
     Most batches have the same keys as an earlier batch, because a group commits the same partitions
-    repeatedly. If two batches are equal except for their values, the newer one replaces the older
-    one without being decoded.
+    repeatedly. If two batches are equal except for their record values, the newer one replaces the
+    older one without being decoded.
     """
 
     __slots__ = ("_entries", "_layouts", "_open_transactions")
 
     def __init__(self) -> None:
         self._entries: dict[bytes | tuple[bytes, ...] | None, Entry] = {}
-        """The entries to replay. A record is stored under its key. An undecoded batch is stored
-        under its bytes without the record values.
+        """The records and batches to replay. A record is stored under its key. An undecoded batch
+        is stored under its bytes without the record values.
         """
         self._layouts: dict[tuple[int, int], tuple[list[tuple[int, int]], Struct]] = {}
         """The positions of the values in a batch, by batch length and record count."""
         self._open_transactions: dict[int, list[Record]] = {}
 
     def add(self, header: BatchHeader, batch: bytes) -> None:
-        """Add the next batch of the log. Raises `CorruptRecordError` if it is malformed."""
+        """Add the next batch of the coordinator's log, replacing earlier records with the same
+        keys. Raises `CorruptRecordError` if the batch is malformed.
+        """
         if header.attributes:
             self._add_special(header, batch)
             return
@@ -87,10 +93,11 @@ class LatestRecords:
             entries[record.key] = record
 
     def _keep_whole(self, header: BatchHeader, batch: bytes, records: Sequence[Record]) -> bool:
-        """Try to store a whole batch undecoded, in place of earlier records with the same keys.
+        """Try to store a record batch undecoded, in place of earlier records with the same keys,
+        and return whether it was stored.
 
-        Return False if the batch's layout differs from that of earlier batches with the same length
-        and record count.
+        It is not stored if its record values are at other byte positions than in earlier batches
+        with the same length and record count.
         """
         size = header.batch_length, header.record_count
         widths = _widths(batch, records)
@@ -107,7 +114,12 @@ class LatestRecords:
         return True
 
     def _add_special(self, header: BatchHeader, batch: bytes) -> None:
-        """Add a compressed batch, a transactional batch or a transaction marker."""
+        """Process a batch of the coordinator's log that is compressed, is transactional or holds a
+        transaction marker.
+
+        Transactional records are set aside until their marker arrives, and are kept only if the
+        transaction commits.
+        """
         records = decode_records(batch)
         if header.is_control:
             for record in records:
@@ -126,7 +138,9 @@ class LatestRecords:
         return known is None or known[0] < record.offset
 
     def take_newest_first(self) -> list[Entry]:
-        """Remove and return all entries, sorted by descending offset."""
+        """Remove and return all collected records and batches, sorted by descending offset. The
+        result includes the records of open transactions.
+        """
         entries, self._entries = list(self._entries.values()), {}
         for producer_id, records in self._open_transactions.items():
             entries += [PendingRecord(each.offset, producer_id, each) for each in records]
@@ -135,11 +149,12 @@ class LatestRecords:
 
 
 def _widths(batch: bytes, records: Sequence[Record]) -> list[tuple[int, int]]:
-    """Return, for each record, the number of bytes before its value and the value's length.
+    """Describe where the record values are in an encoded batch, as a list of (gap, value length)
+    pairs.
 
-    A final entry covers the one byte after the last value, which is a header count of 0. If a
-    record does have headers, the skipped bytes are not exactly its value, but they never include a
-    key.
+    The gap is the number of bytes since the previous value or the batch header. A final pair covers
+    the one byte after the last value, which is a header count of 0. If a record does have headers,
+    the range reported as its value is shifted, but it never includes a key.
     """
     widths, start, end = [], HEADER_BYTES, HEADER_BYTES
     for record in records:

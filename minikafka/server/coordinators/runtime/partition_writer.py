@@ -1,4 +1,4 @@
-"""Packs a decision's records into batches that fit the topic's size limit."""
+"""Packs a coordinator's records into batches that fit the size limit of its topic."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ def build_batches(
     max_bytes: int,
     producer: tuple[int, int] | None = None,
 ) -> Iterator[tuple[Sequence[CoordinatorRecord], memoryview]]:
-    """Yield batches of at most `max_bytes`, each paired with the records that it contains.
+    """Encode a coordinator's records as batches of at most `max_bytes`, and yield a (records,
+    batch) pair for each batch.
 
     If `producer` (an id and epoch) is given, the batches are transactional. Raises
     MESSAGE_TOO_LARGE if a single record does not fit.

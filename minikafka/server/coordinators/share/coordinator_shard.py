@@ -50,10 +50,11 @@ _NO_STATE: Final = ShareState(
 
 
 class ShareCoordinatorShard:
-    """Stores the `states` of share partitions and implements `interfaces.CoordinatorShard`.
+    """The share coordinator's state machine for one partition of `__share_group_state`.
 
-    Requests raise UNKNOWN_TOPIC_OR_PARTITION for an unknown partition and INVALID_REQUEST for a
-    negative partition index.
+    It stores the delivery state of share partitions. Its request methods raise
+    UNKNOWN_TOPIC_OR_PARTITION for an unknown partition and INVALID_REQUEST for a negative partition
+    index.
     """
 
     __slots__ = ("_image", "_next_offset", "_settings", "states")
@@ -69,7 +70,9 @@ class ShareCoordinatorShard:
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Apply a snapshot, an update or a tombstone from the log."""
+        """Apply a snapshot, an update or a tombstone from `__share_group_state` to a share
+        partition's state.
+        """
         about, value = record.key, record.value
         assert isinstance(about, ShareSnapshotKey | ShareUpdateKey)
         key = SharePartitionKey(about.group_id, about.topic_id, about.partition)
@@ -83,23 +86,24 @@ class ShareCoordinatorShard:
             self.states.pop(key, None)
 
     def first_needed_offset(self) -> int:
-        """Return the lowest offset at which the latest snapshot of any share partition is stored.
+        """Return the offset of the oldest record that the share coordinator still needs in its log.
 
-        The records before that offset are obsolete and can be deleted from the log.
+        That record is the oldest of the share partitions' latest snapshots. If there are no share
+        partitions, the result is the end of the log. All earlier records can be deleted.
         """
         offsets = (state.snapshot_offset for state in self.states.values())
         return min(offsets, default=self._next_offset)
 
     def expirable(self) -> list[SharePartitionKey]:
-        """Return the keys of all share partitions."""
         return list(self.states)
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[SharePartitionKey]
     ) -> None:
-        """Rewrite old snapshots that would prevent the log from being pruned.
+        """Write new snapshots for share partitions whose old snapshots keep obsolete records from
+        being deleted from the log.
 
-        This also deletes the state of topics that were deleted while the shard had no coordinator.
+        Also delete the state of share partitions whose topic no longer exists.
         """
         cold_ms = now.wall_ms - self._settings.share_coordinator_cold_partition_snapshot_interval_ms
         for key in filter(self.states.__contains__, keys):
@@ -110,10 +114,11 @@ class ShareCoordinatorShard:
                 decision.records.append(_next_snapshot(key, state, now))
 
     def _holds_back_pruning(self, state: ShareState) -> bool:
-        """Return whether a share partition's snapshot keeps obsolete records from being deleted.
+        """Return whether a share partition's latest snapshot keeps obsolete records in the share
+        coordinator's log.
 
-        That is the case if the log from the snapshot onwards has more records than there are share
-        partitions.
+        The log can be truncated only up to that snapshot. It is assumed to hold obsolete records if
+        more records follow than there are share partitions.
         """
         return self._next_offset - state.snapshot_offset > len(self.states)
 
@@ -123,32 +128,38 @@ class ShareCoordinatorShard:
         decision.records += [records.tombstone(k) for k in self.states if k.topic_id not in topics]
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Do nothing, because the shard caches no topic metadata."""
+        """Ignore topic changes, because the share coordinator caches no topic metadata."""
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Do nothing, because this topic has no transactional records."""
+        """Do nothing, because `__share_group_state` has no transactional records."""
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """Do nothing, because this topic has no transactional records."""
+        """Do nothing, because `__share_group_state` has no transaction markers."""
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Do nothing, because the state changes only when records are replayed."""
+        """Do nothing after a failed append, because the share coordinator's state changes only
+        after records are written.
+        """
 
     def on_loaded(self, now: CurrentTime) -> None:
-        """Do nothing, because the log contains the whole state."""
+        """Do nothing after loading, because replaying the log restores the share coordinator's
+        whole state.
+        """
 
     def waiters(self) -> Iterator[Waiter]:
-        """Return no waiters, because this shard never holds requests."""
+        """Return an empty iterator, because the share coordinator never keeps a request waiting for
+        a later operation.
+        """
         return iter(())
 
     def next_deadline_ms(self) -> int | None:
-        """Return None, because this shard has no timers. Partition leaders expire acquisition
-        locks.
+        """Return None, because the share coordinator has no timers. Acquisition locks are timed by
+        the partition leaders.
         """
         return None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Do nothing, because this shard has no timers."""
+        """Do nothing, because the share coordinator has no timers."""
 
     # -- requests ---------------------------------------------------------------------------------
 
@@ -159,9 +170,11 @@ class ShareCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Create or reset a share partition's state. A start offset of -1 lets the leader choose.
+        """Create or reset a share partition's state. With a start offset of -1, the partition
+        leader chooses the offset according to `share.auto.offset.reset`.
 
-        Raises FENCED_STATE_EPOCH if the request's state epoch is stale.
+        A repeated request with that start offset and the current state epoch is ignored. Raises
+        FENCED_STATE_EPOCH if the request's state epoch is stale.
         """
         before = self.summary(key)
         if data.state_epoch != UNKNOWN and data.state_epoch < before.state_epoch:
@@ -184,7 +197,8 @@ class ShareCoordinatorShard:
     def read(
         self, key: SharePartitionKey, leader_epoch: int, decision: Decision, now: CurrentTime
     ) -> ShareState:
-        """Return a share partition's state and fence leaders with a lower leader epoch.
+        """Return a share partition's state to its leader, and record `leader_epoch` so that older
+        leaders are fenced.
 
         Raises INVALID_REQUEST if the state is not initialized, and FENCED_LEADER_EPOCH if
         `leader_epoch` is stale.
@@ -204,7 +218,8 @@ class ShareCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Merge a leader's changes into the state, without changing either epoch.
+        """Merge a partition leader's changes into a share partition's stored state. The stored
+        leader epoch and state epoch do not change.
 
         Raises INVALID_REQUEST, FENCED_LEADER_EPOCH or FENCED_STATE_EPOCH.
         """

@@ -35,7 +35,9 @@ class Update(NamedTuple):
 
 
 def snapshot_record(key: SharePartitionKey, state: ShareState) -> CoordinatorRecord:
-    """Build the snapshot record that stores all of `state`."""
+    """Build the `__share_group_state` snapshot record that stores a share partition's whole
+    state.
+    """
     value = ShareSnapshotValue(
         snapshot_epoch=state.snapshot_epoch,
         state_epoch=state.state_epoch,
@@ -70,7 +72,9 @@ def update_record(key: SharePartitionKey, snapshot_epoch: int, update: Update) -
 
 
 def state_of(value: ShareSnapshotValue, offset: int) -> ShareState:
-    """Return the state stored in a snapshot record, which is at `offset` in the log."""
+    """Return the share partition state that a snapshot record contains. `offset` is the record's
+    offset in the log.
+    """
     return ShareState(
         value.snapshot_epoch,
         value.state_epoch,
@@ -85,13 +89,12 @@ def state_of(value: ShareSnapshotValue, offset: int) -> ShareState:
 
 
 def update_of(value: ShareUpdateValue) -> Update:
-    """Return the update stored in an update record."""
     batches = tuple(state_batches(value.state_batches))
     return Update(value.leader_epoch, value.start_offset, value.delivery_complete_count, batches)
 
 
 def updated(state: ShareState, update: Update) -> ShareState:
-    """Return the state that results from applying `update` to `state`."""
+    """Return a copy of a share partition's state with `update` applied."""
     start_offset = state.start_offset if update.start_offset == UNKNOWN else update.start_offset
     return replace(
         state,

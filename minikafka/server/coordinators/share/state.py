@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from uuid import UUID
 
 UNKNOWN: Final = -1
-"""The value of a start offset or count that was never written. In an update, this value leaves the
-field unchanged.
+"""The value of a share partition's start offset, epoch or count that is not known. In an update,
+this value leaves the start offset or epoch unchanged.
 """
 
 
@@ -27,12 +27,18 @@ class SharePartitionKey(NamedTuple):
 
     @property
     def coordinator_key(self) -> str:
-        """The string that is hashed to find the coordinator: `group:topic id:partition`."""
+        """The string `group:topic id:partition`, which is hashed to find the share partition's
+        coordinator.
+        """
         return f"{self.group_id}:{uuid_text(self.topic_id)}:{self.partition}"
 
     @classmethod
     def parse(cls, coordinator_key: str) -> SharePartitionKey:
-        """Parse a coordinator key, whose group id may contain colons. Raises `ValueError`."""
+        """Parse a share partition key of the form `group:topic id:partition`. The group id may
+        contain colons.
+
+        Raises `ValueError` if the key is malformed.
+        """
         group_id, topic_id, partition = coordinator_key.rsplit(":", 2)
         if not group_id.strip():
             raise ValueError("the group id is empty")
@@ -51,12 +57,12 @@ class StateBatch(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ShareState:
-    """The stored state of one share partition.
+    """The delivery state that the share coordinator stores for one share partition.
 
-    All records before `start_offset` are finished. `batches` are sorted, do not overlap and start
-    at or after `start_offset`. `delivery_complete_count` is the number of finished records from
-    `start_offset` on (KIP-1226). The latest snapshot is at `snapshot_offset` in the log, and
-    `update_count` updates have followed it.
+    All records before `start_offset` are finished, which means acknowledged or archived. `batches`
+    are sorted, do not overlap and start at or after `start_offset`. `delivery_complete_count` is
+    the number of finished records from `start_offset` on (KIP-1226). The latest snapshot is at
+    `snapshot_offset` in the log, and `update_count` updates have followed it.
     """
 
     snapshot_epoch: int
@@ -72,7 +78,6 @@ class ShareState:
 
 
 def state_batches(structs: Iterable[Any]) -> list[StateBatch]:
-    """Convert the state batches of a request, response or record to `StateBatch` tuples."""
     return [
         StateBatch(each.first_offset, each.last_offset, each.delivery_state, each.delivery_count)
         for each in structs
@@ -80,10 +85,12 @@ def state_batches(structs: Iterable[Any]) -> list[StateBatch]:
 
 
 def combine(batches: Iterable[StateBatch], start_offset: int) -> tuple[StateBatch, ...]:
-    """Sort the batches, drop offsets before `start_offset` and merge equal neighbours.
+    """Merge a share partition's offset ranges into sorted ranges that do not overlap and begin at
+    or after `start_offset`.
 
-    Where batches overlap, the higher delivery count wins, and then the higher state. The result
-    therefore does not depend on the order of writes or on duplicates.
+    Where ranges overlap, the higher delivery count wins, and then the higher delivery state.
+    Adjacent ranges with the same count and state are joined. The result therefore does not depend
+    on the order of writes or on duplicates.
     """
     ahead = sorted(batches, reverse=True)
     covering: list[tuple[int, int, int]] = []  # A heap with the winning batch first.

@@ -1,7 +1,7 @@
 """The transaction coordinator for one partition of `__transaction_state`.
 
-The shard delegates requests to the other modules of this package. It checks for timeouts only while
-a transaction is unfinished, so a broker without transactions runs no timer.
+The coordinator delegates requests to the other modules of this package. It checks for timeouts only
+while a transaction is unfinished, so a broker without transactions runs no timer.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ _UNFINISHED = (
 
 
 class TransactionCoordinatorShard:
-    """Holds the transactions of one partition and implements `interfaces.CoordinatorShard`."""
+    """The transaction coordinator's state machine for one partition of `__transaction_state`."""
 
     __slots__ = ("_next_check_ms", "_unfinished", "state")
 
@@ -65,7 +65,9 @@ class TransactionCoordinatorShard:
     # -- the log ----------------------------------------------------------------------------------
 
     def replay(self, record: CoordinatorRecord, wall_ms: int) -> None:
-        """Apply a transaction record or tombstone from the log."""
+        """Apply a record or tombstone from `__transaction_state` to the state of its transactional
+        id.
+        """
         key, value = record.key, record.value
         assert isinstance(key, TransactionLogKey)
         transactional_id, state = key.transactional_id, self.state
@@ -82,13 +84,15 @@ class TransactionCoordinatorShard:
             self._unfinished.pop(transactional_id, None)
 
     def replay_in_transaction(self, producer_id: int, record: CoordinatorRecord) -> None:
-        """Do nothing, because this topic has no transactional records."""
+        """Do nothing, because `__transaction_state` is never written inside a transaction."""
 
     def replay_end_transaction(self, producer_id: int, wall_ms: int, *, committed: bool) -> None:
-        """Do nothing, because this topic has no transactional records."""
+        """Do nothing, because `__transaction_state` contains no transaction markers."""
 
     def on_refused(self, decision: Decision, now: CurrentTime) -> None:
-        """Do nothing, because transactions change only when records are replayed."""
+        """Do nothing after a failed append, because a transaction's state changes only after its
+        record is written.
+        """
 
     def on_loaded(self, now: CurrentTime) -> None:
         """Schedule an immediate check for transaction markers that the previous coordinator left
@@ -97,7 +101,9 @@ class TransactionCoordinatorShard:
         self._next_check_ms = now.monotonic_ms
 
     def waiters(self) -> Iterator[Waiter]:
-        """Return no waiters, because this shard never holds requests."""
+        """Return an empty iterator, because the transaction coordinator never keeps a request
+        waiting for a later operation.
+        """
         return iter(())
 
     # -- time -------------------------------------------------------------------------------------
@@ -107,8 +113,10 @@ class TransactionCoordinatorShard:
         return self._next_check_ms if self._unfinished else None
 
     def expire_timers(self, decision: Decision, now: CurrentTime) -> None:
-        """Abort timed-out transactions, and request markers for transactions whose outcome is
-        decided.
+        """Run the transaction coordinator's periodic check if it is due.
+
+        The check aborts timed-out transactions, and requests the markers again for transactions in
+        PrepareCommit or PrepareAbort.
         """
         if now.monotonic_ms < self._next_check_ms:
             return
@@ -122,13 +130,14 @@ class TransactionCoordinatorShard:
         ending.abort_timed_out(state, self._unfinished, decision, now)
 
     def expirable(self) -> list[str]:
-        """Return all transactional ids."""
         return list(self.state.transactions)
 
     def remove_expired(
         self, decision: Decision, now: CurrentTime, keys: Collection[str] | None = None
     ) -> None:
-        """Delete transactional ids that were unused for `transactional.id.expiration.ms`."""
+        """Delete the transactional ids that have no unfinished transaction and were unused for
+        `transactional.id.expiration.ms`.
+        """
         longest_ago_ms = now.wall_ms - self.state.rules.expiration_ms
         for transactional_id in self.expirable() if keys is None else keys:
             transaction = self.state.transactions.get(transactional_id)
@@ -142,10 +151,12 @@ class TransactionCoordinatorShard:
                 )
 
     def on_topics_changed(self, names: Collection[str]) -> None:
-        """Do nothing, because the shard caches no topic metadata."""
+        """Ignore topic changes, because the transaction coordinator caches no topic metadata."""
 
     def on_topics_deleted(self, names: Collection[str], decision: Decision) -> None:
-        """Do nothing, because the component that sends transaction markers skips deleted topics."""
+        """Ignore topic deletions, because the sender of transaction markers skips the partitions of
+        deleted topics.
+        """
 
     # -- requests ---------------------------------------------------------------------------------
 
@@ -163,7 +174,9 @@ class TransactionCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Add partitions to a transaction. The caller adds the response to the decision."""
+        """Add partitions to a producer's transaction. This method sends no response, so the caller
+        must queue one.
+        """
         participation.add_partitions(
             self.state, *producer, partitions, client_version, decision, now
         )
@@ -171,7 +184,6 @@ class TransactionCoordinatorShard:
     def verify_partitions(
         self, producer: ProducerOfTransaction, partitions: frozenset[TopicPartition]
     ) -> frozenset[TopicPartition]:
-        """Return the partitions in `partitions` that are not part of the transaction."""
         return participation.verify_partitions(self.state, *producer, partitions)
 
     def end_transaction(
@@ -182,25 +194,26 @@ class TransactionCoordinatorShard:
         decision: Decision,
         now: CurrentTime,
     ) -> None:
-        """Handle an EndTxn request."""
         ending.end_transaction(self.state, request, client_version, waiter, decision, now)
 
     def markers_written(
         self, markers: MarkersToWrite, waiter: Waiter, decision: Decision, now: CurrentTime
     ) -> None:
-        """Record that all markers of a transaction are written.
+        """Mark a transaction as complete after its commit or abort markers have been written to all
+        of its partitions.
 
-        `waiter` is answered once that record is committed.
+        `waiter` is notified once that change is committed to the coordinator's log.
         """
         ending.markers_written(self.state, markers, decision, now)
         decision.answer(waiter, markers)
 
     def describe(self, transactional_id: str) -> describe_transactions.TransactionState:
-        """Describe one transactional id for a DescribeTransactions request."""
         return descriptions.describe(self.state, transactional_id)
 
     def list_transactions(
         self, request: list_transactions.ListTransactionsRequest, wall_ms: int
     ) -> Iterator[list_transactions.TransactionState]:
-        """List this shard's transactions, using their state at the start of the iteration."""
+        """Yield the transactions that match a ListTransactions request, as they were when the
+        iteration started.
+        """
         return descriptions.list_matching(self.state, request, wall_ms)

@@ -46,9 +46,10 @@ def list_matching(
     request: list_transactions.ListTransactionsRequest,
     wall_ms: int,
 ) -> Iterator[list_transactions.TransactionState]:
-    """Yield the transactions that match the state, producer id and duration filters.
+    """Yield the transactions that match the state, producer id and duration filters of a
+    ListTransactions request.
 
-    An empty filter matches everything. The caller applies the pattern filter.
+    An empty filter matches everything. The caller applies the request's transactional id pattern.
     """
     longer_than_ms = request.duration_filter
     for transactional_id, transaction in state.transactions.copy().items():

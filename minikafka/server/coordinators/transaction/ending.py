@@ -125,7 +125,9 @@ def _check_outcome(transaction: Transaction, request: EndTxnRequest) -> None:
 def abort_and_fence(
     state: TransactionsState, transactional_id: str, decision: Decision, now: CurrentTime
 ) -> None:
-    """Abort an open transaction and increase the epoch, which fences its producer."""
+    """Abort an open transaction, and increase the producer epoch so that the transaction's producer
+    is fenced.
+    """
     transaction = state.transactions[transactional_id]
     version = state.rules.transaction_version()
     if version < 2:
@@ -169,7 +171,10 @@ def _prepare(
     decision: Decision,
     now: CurrentTime,
 ) -> Transaction:
-    """Record the transaction's outcome. The markers are sent once that record is committed."""
+    """Move a transaction to PrepareCommit or PrepareAbort, and return its new state.
+
+    The commit or abort markers are sent once the record of that state is committed.
+    """
     next_producer_id = NO_PRODUCER_ID
     epoch = transaction.producer_epoch
     if client_version >= 2:
@@ -207,7 +212,9 @@ def markers_of(transactional_id: str, transaction: Transaction) -> MarkersToWrit
 def markers_written(
     state: TransactionsState, markers: MarkersToWrite, decision: Decision, now: CurrentTime
 ) -> None:
-    """Mark a transaction as complete after all markers are written. Duplicate calls do nothing."""
+    """Mark a transaction as complete after its commit or abort markers have been written to all of
+    its partitions. A repeated call does nothing.
+    """
     transaction = state.transactions.get(markers.transactional_id)
     if (
         transaction is None
@@ -227,7 +234,9 @@ def markers_written(
 
 
 def _next_producer(transaction: Transaction) -> tuple[int, int]:
-    """Return the producer id and epoch that the next transaction will use."""
+    """Return the producer id and epoch that a producer will use after its current transaction has
+    ended.
+    """
     if transaction.next_producer_id != NO_PRODUCER_ID:
         return transaction.next_producer_id, 0
     return transaction.producer_id, transaction.producer_epoch

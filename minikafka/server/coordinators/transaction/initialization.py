@@ -26,9 +26,10 @@ def init_producer_id(
     decision: Decision,
     now: CurrentTime,
 ) -> None:
-    """Respond with the producer's id and next epoch, which fences the previous producer.
+    """Handle an InitProducerId request that has a transactional id.
 
-    If a transaction is open, it is aborted first and the response is CONCURRENT_TRANSACTIONS, which
+    The response contains the producer id and a new epoch, which fences the previous producer. If a
+    transaction is open, it is aborted first and the response is CONCURRENT_TRANSACTIONS, which
     clients retry. Raises COORDINATOR_LOAD_IN_PROGRESS, INVALID_TRANSACTION_TIMEOUT,
     CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
@@ -76,7 +77,11 @@ def init_producer_id(
 
 
 def _check_producer(transaction: Transaction, request: InitProducerIdRequest) -> None:
-    """Raise PRODUCER_FENCED if the request's producer id does not own the transactional id."""
+    """Raise PRODUCER_FENCED if an InitProducerId request names a producer id that does not own the
+    transactional id.
+
+    The previous producer id is also accepted if it was replaced because its epochs were used up.
+    """
     is_former = (
         request.producer_id == transaction.previous_producer_id
         and request.producer_epoch >= LAST_USABLE_EPOCH

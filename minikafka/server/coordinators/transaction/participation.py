@@ -44,7 +44,7 @@ def verify_partitions(
     producer_epoch: int,
     partitions: frozenset[TopicPartition],
 ) -> frozenset[TopicPartition]:
-    """Return the partitions in `partitions` that are not part of the transaction.
+    """Return those of `partitions` that have not been added to a producer's transaction.
 
     Raises INVALID_PRODUCER_ID_MAPPING, CONCURRENT_TRANSACTIONS or PRODUCER_FENCED.
     """
@@ -55,9 +55,10 @@ def verify_partitions(
 def _require_transaction(
     state: TransactionsState, transactional_id: str, producer_id: int, producer_epoch: int
 ) -> Transaction:
-    """Return the transaction, after checking that this producer owns it.
+    """Return the state of a transactional id, after checking that the given producer id and epoch
+    own it.
 
-    Also check that the transaction is not being committed or aborted.
+    Raises CONCURRENT_TRANSACTIONS if its transaction is being committed or aborted.
     """
     transaction = state.transactions.get(transactional_id)
     if transaction is None:

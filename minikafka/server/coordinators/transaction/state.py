@@ -1,4 +1,4 @@
-"""The state and settings of one transaction coordinator shard."""
+"""The transaction coordinator's state and settings for one partition of `__transaction_state`."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ class MarkersToWrite(NamedTuple):
 class TransactionRules(NamedTuple):
     """The transaction coordinator's settings and its callbacks into the broker.
 
-    `transaction_version` returns the finalized level of that feature. `new_producer_id` raises
-    COORDINATOR_LOAD_IN_PROGRESS while the broker has no ids. `markers` receives a `MarkersToWrite`
-    once a transaction's outcome is committed, and again at every timeout check until
-    `markers_written` is called.
+    `transaction_version` returns the finalized level of the `transaction.version` feature.
+    `new_producer_id` raises COORDINATOR_LOAD_IN_PROGRESS while the broker has no ids. `markers` is
+    the sender of commit and abort markers. It is asked for a transaction's markers once the outcome
+    is committed, and again at every timeout check until they are written.
     """
 
     max_timeout_ms: int
@@ -48,11 +48,12 @@ class TransactionRules(NamedTuple):
 
 
 class TransactionsState:
-    """The transactions of one shard by transactional id. Only `replay` changes `transactions`.
+    """The transactions that one partition of `__transaction_state` stores, by transactional id.
 
-    `previous_epochs` stores the epoch that each producer had before its current one, so that the
-    producer can retry a request whose response was lost. As in Kafka, this is kept only in memory
-    and is lost when the coordinator moves.
+    `transactions` changes only when a log record is replayed. `previous_epochs` stores the epoch
+    that each producer had before its current one, so that the producer can retry a request whose
+    response was lost. As in Kafka, the previous epochs are kept only in memory and are lost when
+    the coordinator moves.
     """
 
     __slots__ = ("previous_epochs", "rules", "transactions")
@@ -63,14 +64,20 @@ class TransactionsState:
         self.previous_epochs: dict[str, dict[int, int]] = {}
 
     def previous_epoch(self, transactional_id: str) -> int:
-        """Return the epoch that a retried request may use instead of the current one, or -1."""
+        """Return the producer epoch that a transactional id had before its current one, which a
+        retried request may still use. Return -1 if there is none.
+        """
         epochs = self.previous_epochs.get(transactional_id)
         if epochs is None:
             return NO_PRODUCER_EPOCH
         return epochs.get(self.transactions[transactional_id].producer_epoch, NO_PRODUCER_EPOCH)
 
     def remember_epoch(self, transactional_id: str, previous: int, epoch: int) -> None:
-        """Remember that `epoch` replaces `previous`. If `previous` is -1, no retry is allowed."""
+        """Remember that a transactional id's producer epoch changes from `previous` to `epoch`, so
+        that a retried request with the old epoch is recognized.
+
+        If `previous` is -1, no retry is accepted.
+        """
         # Keep the current epoch's entry, because the append of the new epoch may fail.
         present = self.transactions[transactional_id].producer_epoch
         self.previous_epochs[transactional_id] = {
@@ -81,7 +88,9 @@ class TransactionsState:
     def write(
         self, decision: Decision, transactional_id: str, transaction: Transaction, now: CurrentTime
     ) -> Transaction:
-        """Add a record of the transaction's new state and return that state as recorded."""
+        """Queue a `__transaction_state` record with a transaction's new state. Return the state as
+        it will be stored, with its update time set.
+        """
         transaction = transaction._replace(updated_ms=now.wall_ms)
         version = min(self.rules.transaction_version(), 1)
         if version == 0:  # Version 0 records lack this field, and memory must match the log.

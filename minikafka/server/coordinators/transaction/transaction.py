@@ -34,16 +34,18 @@ class TransactionState(IntEnum):
 
     @property
     def label(self) -> str:
-        """The name that admin tools show, such as `PrepareCommit` for PREPARE_COMMIT."""
+        """The name of the transaction state as admin tools show it, such as `PrepareCommit` for
+        PREPARE_COMMIT.
+        """
         return self.name.title().replace("_", "")
 
 
 class Transaction(NamedTuple):
     """The stored state of one transactional id.
 
-    `client_version` is the transaction version of the client that started the transaction. When the
-    epochs are exhausted, `next_producer_id` replaces `producer_id` as the transaction completes.
-    Times are wall clock milliseconds, or -1 if unset.
+    `client_version` is 2 if the client uses transaction version 2 (KIP-890), and 0 otherwise. If
+    the producer id has used up its epochs, `next_producer_id` replaces `producer_id` when the
+    transaction completes. Times are wall clock milliseconds, or -1 if unset.
     """
 
     producer_id: int = NO_PRODUCER_ID
@@ -59,7 +61,9 @@ class Transaction(NamedTuple):
 
     @property
     def is_ending(self) -> bool:
-        """Whether the outcome is decided and the markers are still being written."""
+        """Whether the transaction is in PrepareCommit or PrepareAbort, which means that its markers
+        are still being written.
+        """
         return self.state in (TransactionState.PREPARE_COMMIT, TransactionState.PREPARE_ABORT)
 
     @property
@@ -100,7 +104,6 @@ def to_record(
 
 
 def from_record(value: TransactionLogValue) -> Transaction:
-    """Return the transaction stored in a record."""
     return Transaction(
         producer_id=value.producer_id,
         producer_epoch=value.producer_epoch,

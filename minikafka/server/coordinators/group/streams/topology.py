@@ -28,7 +28,7 @@ _NAMED_AT_MOST = 20
 
 
 class Topology:
-    """An immutable topology record together with lookup tables derived from it."""
+    """An immutable Kafka Streams topology, with lookup tables for its subtopologies and topics."""
 
     __slots__ = ("epoch", "input_topics", "readers", "subtopologies", "topics", "value")
 
@@ -110,7 +110,9 @@ def inputs(subtopology: Subtopology) -> list[str]:
 
 
 def topic_names(subtopologies: Iterable[Any]) -> list[str]:
-    """Return all topic names in the subtopologies of a request, record or description."""
+    """Return the distinct names of all topics that the given Kafka Streams subtopologies use,
+    including changelog topics.
+    """
     names: list[str] = []
     for each in subtopologies:
         names += (*inputs(each), *each.repartition_sink_topics)
@@ -119,7 +121,9 @@ def topic_names(subtopologies: Iterable[Any]) -> list[str]:
 
 
 def check_topic_names(names: Collection[str]) -> None:
-    """Raise STREAMS_INVALID_TOPOLOGY if a name is illegal or is one of Kafka's internal topics."""
+    """Raise STREAMS_INVALID_TOPOLOGY if a topology uses an illegal topic name or the name of one of
+    Kafka's internal topics.
+    """
     internal = [name for name in names if name in INTERNAL_TOPICS]
     _require(
         not internal,
@@ -131,7 +135,7 @@ def check_topic_names(names: Collection[str]) -> None:
 
 
 def format_names(items: Collection[str]) -> str:
-    """Join names for a status or error message, truncating a long list."""
+    """Join topic names for a status or error message, truncating a long list."""
     named = ", ".join(sorted(items)[:_NAMED_AT_MOST])
     more = len(items) - _NAMED_AT_MOST
     return f"{named} and {more} additional topics" if more > 0 else named
