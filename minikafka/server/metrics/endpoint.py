@@ -39,7 +39,9 @@ class MetricsEndpoint:
     def __init__(
         self, settings: BrokerSettings, status: NodeStatus, disk: Disk, wall_clock: WallClock
     ) -> None:
-        """Start listening. Raises `ListenError` if the port cannot be bound."""
+        """Start the HTTP server for metrics and health checks. Raises `ListenError` if its port
+        cannot be bound.
+        """
         self._settings = settings
         self._status = status
         self._started_s = wall_clock.now_ms() / 1000

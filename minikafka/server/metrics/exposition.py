@@ -12,7 +12,7 @@ buffer of tens of megabytes would take 10 ms.
 
 
 def label(name: str, value: str) -> str:
-    """Return the label as `name="value"`, with special characters in the value escaped."""
+    """Format a Prometheus label as `name="value"`, with special characters in the value escaped."""
     text = value.encode(errors="backslashreplace").decode()
     text = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
     return f'{name}="{text}"'
@@ -32,7 +32,7 @@ class Family:
         self.pieces: list[bytearray] = []
 
     def add(self, value: float, labels: str = "") -> None:
-        """Add one sample. A boolean value is written as 0 or 1."""
+        """Add one sample to this Prometheus metric. A boolean value is written as 0 or 1."""
         name, pieces = self._name, self.pieces
         line = f"{name}{{{labels}}} {+value}\n" if labels else f"{name} {+value}\n"
         if pieces and len(pieces[-1]) < _PIECE_BYTES:
@@ -42,21 +42,17 @@ class Family:
 
 
 class Exposition:
-    """The metric families of one scrape. Families without samples are omitted from the output."""
+    """Collects the metrics for one Prometheus scrape. Metrics without samples are omitted from the
+    output.
+    """
 
     def __init__(self) -> None:
         self._families: dict[str, Family] = {}
 
     def gauge(self, name: str, help_text: str) -> Family:
-        """Return the `Family` that collects the samples of a gauge. A gauge is a metric that can
-        increase and decrease.
-        """
         return self._family(name, "gauge", help_text)
 
     def counter(self, name: str, help_text: str) -> Family:
-        """Return the `Family` that collects the samples of a counter. A counter is a metric that
-        only increases while the process runs.
-        """
         return self._family(name, "counter", help_text)
 
     def _family(self, name: str, kind: str, help_text: str) -> Family:
@@ -64,7 +60,9 @@ class Exposition:
         return self._families.setdefault(head, Family(name))
 
     def take_text(self) -> list[bytes | bytearray]:
-        """Return the output as a list of chunks, and remove the chunks from this object."""
+        """Return the collected metrics as chunks of Prometheus text, and remove the samples from
+        this object.
+        """
         found: list[bytes | bytearray] = []
         for head, family in self._families.items():
             if family.pieces:

@@ -47,8 +47,8 @@ EARLIEST: Final = -2
 
 
 class OffsetHistory:
-    """Records the offsets that successive scrapes have observed for one partition, and when each
-    offset was first observed. A history holds either end offsets or log start offsets.
+    """Records the offsets that successive metrics scrapes have observed for one partition, and when
+    each offset was first observed. A history holds either end offsets or log start offsets.
     """
 
     __slots__ = ("_offsets", "_seen_ms", "is_current", "topic_id")
@@ -65,8 +65,8 @@ class OffsetHistory:
         return self._offsets[-1]
 
     def add(self, offset: int, now_ms: int) -> None:
-        """Record the offset observed at `now_ms`. Older entries are thinned out to limit memory
-        use.
+        """Record that the partition had this offset at the time `now_ms`. Older observations are
+        thinned out to limit memory use.
         """
         offsets, seen_ms = self._offsets, self._seen_ms
         self.is_current = True
@@ -82,28 +82,29 @@ class OffsetHistory:
         seen_ms.append(now_ms)
 
     def lag(self, offset: int) -> int:
-        """Return how far `offset` is behind the latest observed offset.
+        """Return how far a consumer at `offset` is behind the partition's last observed end offset.
 
-        The result is never negative, although a commit can be newer than the observed end offset.
+        The result is never negative, although a committed offset can be newer than that
+        observation.
         """
         return max(0, self.offset - offset)
 
     def lag_ms(self, offset: int, now_ms: int) -> int:
-        """Return the number of milliseconds since a scrape first observed that the record at
-        `offset` exists. Return 0 if no scrape has observed that record.
+        """Return the number of milliseconds since a metrics scrape first observed that the record
+        at `offset` exists. Return 0 if no scrape has observed that record.
         """
         first = bisect_right(self._offsets, offset)
         return now_ms - self._seen_ms[first] if first < len(self._offsets) else 0
 
 
 class PartitionOffsets:
-    """Keeps an offset history for each partition that is consumed by a group that this broker
-    coordinates.
+    """Tracks the start or end offsets of the partitions for which this broker reports the lag of
+    consumer groups or share groups.
     """
 
     def __init__(self, services: BrokerServices, timestamp: int) -> None:
-        """Create an empty set of histories. Pass LATEST as `timestamp` to track high watermarks, or
-        EARLIEST to track log start offsets.
+        """Create a tracker of partition offsets. Pass LATEST as `timestamp` to track high
+        watermarks, or EARLIEST to track log start offsets.
         """
         self._services = services
         self._timestamp = timestamp
@@ -117,12 +118,18 @@ class PartitionOffsets:
         self._was_denied = False
 
     def get(self, topic: str, index: int) -> OffsetHistory | None:
-        """Return a partition's history, or None if the current scrape did not obtain its offset."""
+        """Return the offsets that have been observed for a partition, or None if the current
+        metrics scrape did not obtain the partition's offset.
+        """
         history = self._histories.get((topic, index))
         return history if history is not None and history.is_current else None
 
     def request_offsets(self, wanted: Mapping[str, set[int]]) -> Iterator[None]:
-        """Start fetching the offsets of the `wanted` partitions, and drop all other histories."""
+        """Start fetching the offsets of the `wanted` partitions from their leaders, and forget the
+        recorded offsets of all other partitions.
+
+        This generator yields after each small step, so that the caller can let other requests run.
+        """
         services, before = self._services, self._histories
         self._histories, self._pending = {}, {}
         histories, pending = self._histories, self._pending
@@ -154,9 +161,8 @@ class PartitionOffsets:
             history.add(offset, loop_time_ms())
 
     async def wait_for_responses(self) -> None:
-        """Wait until the other brokers respond or the timeout expires.
-
-        Late responses are ignored.
+        """Wait until the other brokers have responded to this broker's ListOffsets requests, or
+        until two seconds after the requests were sent. Late responses are ignored.
         """
         if self._pending:
             with suppress(TimeoutError):

@@ -10,7 +10,9 @@ _MARK_EVERY_S: Final = 5.0
 
 
 class RecentIncrease:
-    """Remembers a counter's values at earlier scrapes. `now_s` must be a monotonic time."""
+    """Computes how much a counter has increased in about the last minute, from its values at
+    earlier metrics scrapes. Times must come from a monotonic clock.
+    """
 
     def __init__(self, value: float, now_s: float) -> None:
         self._marks = deque([(now_s, value)])

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 
 
 class Scraper:
-    """Holds the state that is kept between scrapes.
+    """Collects a node's Prometheus metrics, and holds the state that is kept from one scrape to the
+    next.
 
     Each group of metrics is set up once the node has started the component that it measures.
     """

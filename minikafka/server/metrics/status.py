@@ -34,17 +34,18 @@ class Phase(Enum):
 
     @property
     def is_disk_bound(self) -> bool:
-        """Whether this phase takes longer the more data is on disk. Such a phase may block the
-        event loop.
+        """Whether this startup or shutdown phase takes longer when more data is on disk. Such a
+        phase may block the event loop.
         """
         return self in (Phase.OPENING, Phase.RECOVERING, Phase.CLOSING)
 
 
 class NodeStatus:
-    """The node's current phase and components. `watchers` are called on each phase change.
+    """A node's current startup or shutdown phase, and the components that it has started so far.
 
-    `quorum` is set once the quorum has started. `dispatcher`, which serves the client listeners, is
-    set from the UNFENCING phase on. Only `phase` may be read from another thread.
+    The callbacks in `watchers` are called on each phase change. `quorum` is set once the node has
+    joined the metadata quorum. `dispatcher`, which serves the client listeners, is set from the
+    UNFENCING phase on. Only `phase` may be read from another thread.
     """
 
     def __init__(self) -> None:

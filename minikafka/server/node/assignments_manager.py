@@ -42,7 +42,9 @@ _REPLICAS_PER_REQUEST = 2250
 
 
 class AssignmentsManager:
-    """Tracks the local replicas whose directory in the metadata may be wrong."""
+    """Reports the actual log directory of a local replica to the controller if the cluster metadata
+    records a different directory.
+    """
 
     def __init__(
         self,
@@ -68,7 +70,8 @@ class AssignmentsManager:
         replicas.on_misplaced = self._check
 
     async def run(self) -> None:
-        """Keep sending AssignReplicasToDirs requests until the metadata matches the disk.
+        """Send AssignReplicasToDirs requests to the controller whenever the cluster metadata
+        records the wrong log directory for a local replica. Run until cancelled.
 
         The broker must already be registered with its directories.
         """
@@ -99,8 +102,9 @@ class AssignmentsManager:
             self._found.set()
 
     def _actual_directory(self, topic: str, index: int) -> UUID | None:
-        """Return the log directory that holds a replica if the metadata records a different
-        directory for that replica. Otherwise return None.
+        """Return the id of the log directory that holds a replica if the cluster metadata records a
+        different directory. Return `LOST` if the replica's log has been lost, and None if there is
+        nothing to report to the controller.
         """
         found = self._image.partition(topic, index)
         recorded = None if found is None else found.directory_of(self._node_id)
@@ -116,9 +120,9 @@ class AssignmentsManager:
         return None if directory.meta.directory_id == recorded else directory.meta.directory_id
 
     def _next_directories(self) -> list[AssignReplicasToDirsRequestDirectoryData]:
-        """Return the next batch of replicas to report, grouped by directory.
+        """Return the replicas for the next AssignReplicasToDirs request, grouped by log directory.
 
-        Replicas whose metadata is now correct are dropped from the pending set.
+        Replicas whose directory is now correct in the cluster metadata are no longer tracked.
         """
         found: dict[UUID, dict[UUID, AssignReplicasToDirsRequestTopicData]] = {}
         count = 0

@@ -42,9 +42,10 @@ def banner(
     *,
     temporary: bool,
 ) -> str:
-    """Return the startup banner, which shows the node's addresses and three usage examples.
+    """Return the text that a node prints at startup. It shows the node's addresses and, for a
+    broker, three usage examples.
 
-    The banner has at most ten lines.
+    The text has at most ten lines.
     """
     listeners = ", ".join(f"{connectable_host(host)}:{port}" for _, host, port in addresses)
     kept = "a temporary directory (deleted on exit)" if temporary else ", ".join(log_dirs)

@@ -140,18 +140,24 @@ class Broker:
 
     @property
     def metrics_addresses(self) -> list[Address]:
-        """The address of the metrics endpoint, or an empty list if it is disabled."""
+        """A list that contains the address of the metrics endpoint. It is empty if the endpoint is
+        disabled.
+        """
         return [] if self._metrics is None else [self._metrics.address]
 
     @property
     def unauthenticated(self) -> list[str]:
-        """The listeners that accept unauthenticated connections from other machines."""
+        """The addresses of the listeners that accept unauthenticated connections from other
+        machines.
+        """
         clients = None if self._server is None else self._server.listeners
         kinds = filter(None, (clients, self._controllers))
         return [address for listeners in kinds for address in listeners.unauthenticated()]
 
     def forget_quota_usage(self) -> None:
-        """Reset the connection rate and partition mutation quotas, for the test kit."""
+        """Reset the usage that has been counted against the connection rate and partition mutation
+        quotas. The test kit calls this method.
+        """
         if self._server is not None:
             self._server.listeners.connection_quotas.forget_rates()
         if self._controller_server is not None:
@@ -275,7 +281,9 @@ class Broker:
         return quorum, channel
 
     async def stop(self) -> None:
-        """Shut down gracefully. It is safe to call this twice or after a failed startup."""
+        """Shut the node down gracefully. It is safe to call this method twice or after a failed
+        startup.
+        """
         if self._server is not None:
             # A broker that has failed or has already stopped cannot do a controlled shutdown.
             is_running = self._quorum is not None and not self.failed.done()
@@ -364,7 +372,9 @@ class Broker:
     def _service_arguments(
         self, storage: Storage, image: MetadataImage, **others: Any
     ) -> dict[str, Any]:
-        """Return the constructor arguments that the broker and controller services share."""
+        """Return the keyword arguments that the constructors of `BrokerServices` and
+        `ControllerServices` have in common, together with `others`.
+        """
         return {
             "settings": self._settings,
             "security": self._security,

@@ -96,8 +96,8 @@ def _usage_error(text: str) -> int:
 
 
 def _load(line: CommandLine) -> LoadedConfig:
-    """Load the node's settings from all sources. These settings override the defaults that
-    command-line options such as `--dev` imply.
+    """Load the node's settings from the properties file, the environment and `--override` options.
+    These settings take precedence over the defaults that options such as `--dev` imply.
     """
     from_file = None if line.file is None else read_properties(line.file)
     defaults = dict(ALONE) if from_file is None else {}

@@ -112,7 +112,9 @@ def _files(is_allowed: Callable[[str], bool]) -> Provider:
 
 
 def _directories(is_allowed: Callable[[str], bool]) -> Provider:
-    """Return a provider that reads the whole content of a named file in a directory."""
+    """Return a config provider that resolves a reference to the whole content of a file. The
+    reference's path names the directory, and its key names the file.
+    """
 
     def content(path: str, wanted: str) -> str | None:
         if not path or "/" in wanted or not is_allowed(path):

@@ -26,9 +26,10 @@ class LoadedConfig(NamedTuple):
     references: dict[str, str]
 
     def settings(self, system_properties: Mapping[str, str] | None = None) -> BrokerSettings:
-        """Parse the values into `BrokerSettings`.
+        """Parse and validate the node's raw setting values, and return them as `BrokerSettings`.
 
-        Raises `SettingError`, whose message never contains a value from a config provider.
+        Raises `SettingError` for an invalid value. If a config provider supplied that value, the
+        message shows the `${...}` reference instead.
         """
         try:
             return BrokerSettings.parse(self.values, system_properties)
@@ -55,7 +56,8 @@ def load(
     environ: Mapping[str, str] | None = None,
     defaults: Mapping[str, str] | None = None,
 ) -> LoadedConfig:
-    """Merge `defaults`, the file, the environment and the overrides. Later sources win.
+    """Merge a node's settings from `defaults`, server.properties, environment variables and
+    `--override` options. Later sources take precedence.
 
     `from_file` holds the contents of server.properties, or None if no file was given. Raises
     `PropertiesError` if an override is malformed, or if a file was given but no source sets

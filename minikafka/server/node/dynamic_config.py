@@ -19,7 +19,9 @@ logger = logging.getLogger("minikafka.settings")
 
 
 class DynamicBrokerConfig:
-    """Computes this node's effective settings and passes them to the registered callbacks."""
+    """Combines this node's static settings with its dynamic broker configs, and passes the result
+    to the components that have subscribed with `follow`.
+    """
 
     def __init__(self, settings: BrokerSettings, image: MetadataImage) -> None:
         self._own = settings
@@ -30,12 +32,16 @@ class DynamicBrokerConfig:
         self._last: tuple[object, BrokerSettings] | None = None
 
     def follow(self, reconfigure: Callable[[BrokerSettings], None]) -> None:
-        """Call `reconfigure` with the effective settings now, and again whenever they change."""
+        """Call `reconfigure` with the node's effective settings now, and again whenever its dynamic
+        broker configs change.
+        """
         self._followers.append(reconfigure)
         reconfigure(self._current())
 
     def publish(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Notify the callbacks if a committed metadata change affects this broker's configs."""
+        """Pass the node's new settings to all subscribed components if a committed metadata change
+        affects the dynamic configs of this broker or the cluster-wide defaults.
+        """
         names = ("", str(self._own.node_id))
         if any((BROKER_RESOURCE, name) in delta.changed_configs for name in names):
             settings = self._current()

@@ -24,7 +24,9 @@ logger = logging.getLogger("minikafka.broker")
 
 
 class DynamicListeners:
-    """Keeps the client listeners in line with the effective settings, one change at a time."""
+    """Opens, moves and closes a broker's client listeners when its dynamic configs change. Changes
+    are applied one at a time.
+    """
 
     def __init__(
         self, listeners: Listeners, lifecycle: BrokerLifecycleManager, scope: Scope

@@ -16,8 +16,8 @@ SECRETS: Final = "/etc/kafka/secrets"
 
 
 def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[str, str]:
-    """Return the settings that the environment variables for the key store and the trust store
-    define.
+    """Convert the key store and trust store environment variables of the Kafka container images,
+    such as `KAFKA_SSL_KEYSTORE_FILENAME`, to broker settings.
 
     The startup script of the container images reads these variables only if an advertised
     listener's name ends in `SSL`. It reads the trust store variables only if client certificates
@@ -39,6 +39,8 @@ def image_secrets(environ: Mapping[str, str], directory: str = SECRETS) -> dict[
 
 
 def _path(directory: str, name: str) -> str:
-    """Return the path of a secret file. Absolute names are allowed, for use outside containers."""
+    """Return the path of the file `name` in the secrets directory. If `name` is an absolute path
+    that does not exist below that directory, return it unchanged, for use outside containers.
+    """
     within = f"{directory}/{name}"
     return name if name.startswith("/") and not os.access(within, os.F_OK) else within

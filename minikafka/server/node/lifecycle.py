@@ -124,7 +124,9 @@ class BrokerLifecycleManager:
             self._applied.clear()
 
     async def advertise(self, endpoints: Sequence[Endpoint]) -> None:
-        """Register new endpoints for this process, and wait until the local metadata has them."""
+        """Register this broker with the controller again under new endpoints, and wait until the
+        broker's copy of the cluster metadata lists them.
+        """
         self._listeners = _as_listeners(endpoints)
         await self._until_registered()
         wanted = {(each.name, each.host, each.port) for each in self._listeners}

@@ -78,13 +78,17 @@ class LogDirectories:
 
     @property
     def replicas(self) -> ReplicaManager | None:
-        """The replica manager, or None before `load` and after `close`."""
+        """The broker's replica manager, or None before the logs are loaded and after they are
+        closed.
+        """
         return self._replicas
 
     # -- lifecycle --------------------------------------------------------------------------------
 
     def open(self, storage: Storage) -> None:
-        """Open and lock the formatted directories. Raises `LogDirectoryError` or `OSError`."""
+        """Open and lock the log directories that are already formatted. Raises `LogDirectoryError`
+        or `OSError` if a directory cannot be opened.
+        """
         self._metadata_directory = storage.metadata_directory
         self._unformatted = storage.unformatted
         for path in storage.directory_ids:
@@ -97,9 +101,11 @@ class LogDirectories:
         self._directories.append(directory)
 
     def _open_new(self, image: MetadataImage) -> None:
-        """Format and open the empty log directories. If the metadata places replicas of this broker
-        in a directory that is missing, leave the empty directories offline, because one may be the
-        mount point of the missing disk.
+        """Format and open the empty log directories.
+
+        If the metadata places replicas of this broker in a directory that is missing, leave the
+        empty directories offline, because one may be the mount point of the missing disk. Raises
+        `StorageError` if that leaves no directory online.
         """
         if not self._unformatted:
             return
@@ -124,7 +130,8 @@ class LogDirectories:
                 self._open(path, meta.cluster_id)
 
     def load(self, image: MetadataImage) -> ReplicaManager:
-        """Open the logs of the replicas that are assigned to this broker, and start the flusher.
+        """Open the logs of the replicas that are assigned to this broker, start the task that
+        flushes them to disk, and return the replica manager.
 
         Raises `StorageError` if the directory of the metadata log has failed.
         """

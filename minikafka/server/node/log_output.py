@@ -113,10 +113,10 @@ def _message(record: logging.LogRecord) -> str:
 
 
 class LogOutput(logging.Handler):
-    """A log handler that limits how many lines of each kind are written per time window.
+    """A logging handler that limits how many similar lines are written per minute.
 
-    Lines are of the same kind if they have the same format string. After each window, the handler
-    reports how many lines it suppressed. Nothing is suppressed at the DEBUG level.
+    Lines are similar if they have the same format string. After each minute, the handler reports
+    how many lines it suppressed. Nothing is suppressed at the DEBUG level.
     """
 
     def __init__(self, writer: LineWriter, encoding: str) -> None:

@@ -112,7 +112,8 @@ class BrokerServer:
         self._lifecycle.send_heartbeat_now()
 
     async def start(self, failed: asyncio.Future[None], **node_arguments: Any) -> None:
-        """Start the broker role, in the order described in `broker.py`.
+        """Start the broker role: register with the controller, load the logs, wait to be unfenced,
+        and then accept clients.
 
         Startup is aborted if the `failed` future completes. `node_arguments` holds the arguments of
         `NodeServices`. Raises `StartError`, `KafkaError`, `ListenError` or `OSError`.
@@ -172,9 +173,10 @@ class BrokerServer:
         self._logs.start_background_tasks(self._dynamic_config)
 
     async def stop(self, *, is_controlled: bool) -> None:
-        """Stop serving clients, after a controlled shutdown if `is_controlled` is true.
+        """Stop serving clients. Delayed requests are completed before the connections close.
 
-        Delayed requests are completed before the connections close.
+        The broker first performs a controlled shutdown if both `is_controlled` and the setting
+        `controlled.shutdown.enable` are true.
         """
         if is_controlled and self._settings.controlled_shutdown_enable:
             self._status.enter(Phase.CONTROLLED_SHUTDOWN)
@@ -273,7 +275,9 @@ def _log_delta(node_id: int, image: MetadataImage, delta: MetadataDelta) -> None
 
 
 def _log_available_upgrades(image: MetadataImage) -> None:
-    """Log the upgrade command if this version supports higher feature levels than are in use."""
+    """Log the command that upgrades the cluster's feature levels, if this version of minikafka
+    supports higher levels than the cluster uses.
+    """
     levels = available_upgrades(image.features)
     if levels:
         wanted = " ".join(f"{name}={level}" for name, level in levels.items())

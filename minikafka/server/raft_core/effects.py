@@ -1,4 +1,6 @@
-"""The effects that a `RaftNode` step returns. The driver must execute them in this order.
+"""The actions (called effects) that the Raft state machine asks its I/O driver to perform.
+
+Each call of `RaftNode.step` returns effects, which the driver must execute in this order:
 
 1. `persist`: Write and flush the `quorum-state` file, then truncate the log, then append to it. The
    driver flushes the log in the background and reports `Flushed`.
@@ -18,7 +20,9 @@ if TYPE_CHECKING:
 
 
 class DataBatch:
-    """An encoded batch of metadata records. The driver fills in `base_offset` and `epoch`."""
+    """An encoded batch of metadata records that the Raft leader appends to its log. The code that
+    writes the batch stores `base_offset` and `epoch` in the batch header.
+    """
 
     __slots__ = ("base_offset", "batch", "epoch", "record_count")
 
@@ -30,9 +34,10 @@ class DataBatch:
 
 
 class ControlBatch:
-    """A batch of control records.
+    """A batch of Raft control records to append to the metadata log.
 
-    The driver encodes it, because it needs a wall-clock timestamp.
+    The records are not encoded yet, because a batch needs a wall-clock timestamp, which the Raft
+    state machine does not have.
     """
 
     __slots__ = ("base_offset", "epoch", "records")
@@ -48,9 +53,10 @@ class ControlBatch:
 
 
 class ReplicatedBatches:
-    """Batches that were fetched from the leader and must be appended unchanged.
+    """Record batches that a Raft follower has fetched from the leader and must append to its log
+    unchanged.
 
-    `data` is valid only during the current step of the state machine.
+    `data` is valid only until the Raft state machine processes its next event.
     """
 
     __slots__ = ("base_offset", "data", "epoch", "record_count")
@@ -66,10 +72,12 @@ Batch: TypeAlias = DataBatch | ControlBatch | ReplicatedBatches
 
 
 class SnapshotChunk:
-    """A chunk of the leader's snapshot, to be written to a `.part` file at `position`.
+    """A chunk of a metadata snapshot that was fetched from the Raft leader and must be written to a
+    `.part` file at `position`.
 
-    After the last chunk, the driver renames the file, restarts the log at `end_offset` and reports
-    `SnapshotInstalled`. It reports `SnapshotRejected` if the file is not a valid snapshot.
+    After the last chunk, the I/O driver renames the file, restarts the log at `end_offset` and
+    reports `SnapshotInstalled` to the state machine. It reports `SnapshotRejected` if the file is
+    not a valid snapshot.
     """
 
     __slots__ = ("data", "end_offset", "epoch", "is_last", "position")
@@ -85,9 +93,11 @@ class SnapshotChunk:
 
 
 class Persist:
-    """The data that a step must write to disk. Fields with nothing to write are None or empty.
+    """The data that must be written to disk after the Raft state machine has processed an event.
+    Fields with nothing to write are None or empty.
 
-    `truncate_to` is the offset to which the log is truncated before `batches` are appended.
+    `truncate_to` is the offset to which the metadata log is truncated before `batches` are
+    appended.
     """
 
     __slots__ = ("batches", "election_state", "snapshot", "truncate_to")
@@ -106,7 +116,9 @@ class Persist:
 
 
 class Request:
-    """A request to another node. The driver must report `ResponseReceived` or `RequestFailed`."""
+    """A Raft request that must be sent to another node. The outcome must be passed back to the
+    state machine as a `ResponseReceived` or `RequestFailed` event.
+    """
 
     __slots__ = ("message", "node_id")
 
@@ -116,9 +128,11 @@ class Request:
 
 
 class SendApiVersions:
-    """An ApiVersions request that asks a new voter which kraft.version levels it supports.
+    """An instruction to ask a new voter, with an ApiVersions request, which kraft.version levels it
+    supports.
 
-    The driver must always report `ApiVersionsReceived`.
+    The outcome must be passed back to the Raft state machine as an `ApiVersionsReceived` event,
+    even if the request fails.
     """
 
     __slots__ = ("host", "port", "voter_id")
@@ -130,7 +144,9 @@ class SendApiVersions:
 
 
 class Response:
-    """The response to the `RequestReceived` event that had the same `token`."""
+    """A response that must be sent for an incoming Raft request. `token` identifies the request,
+    and comes from its `RequestReceived` event.
+    """
 
     __slots__ = ("message", "token")
 
@@ -140,7 +156,9 @@ class Response:
 
 
 class RecordsResponse:
-    """A Fetch response that the driver fills with about `max_bytes` of batches from `offset`."""
+    """A Fetch response that still lacks its records. Before the response is sent, about `max_bytes`
+    of batches must be read into it from the metadata log, starting at `offset`.
+    """
 
     __slots__ = ("max_bytes", "message", "offset", "token")
 
@@ -152,7 +170,9 @@ class RecordsResponse:
 
 
 class SnapshotResponse:
-    """A FetchSnapshot response that the driver fills with up to `max_bytes` of the snapshot."""
+    """A FetchSnapshot response that still lacks its data. Before the response is sent, up to
+    `max_bytes` must be read into it from the requested snapshot file.
+    """
 
     __slots__ = ("max_bytes", "message", "request", "token")
 
@@ -203,9 +223,11 @@ Apply: TypeAlias = Elected | Deposed | Committed
 
 
 class Effects:
-    """The result of one step of the Raft state machine.
+    """The disk writes, outgoing messages and notifications that result when the Raft state machine
+    processes one event.
 
-    The driver must run the next step no later than `timer_at_ms`.
+    `timer_at_ms` is the latest time at which the state machine must be called again, or None if it
+    needs no timer.
     """
 
     __slots__ = ("apply", "persist", "send", "timer_at_ms")
@@ -224,7 +246,11 @@ class Effects:
 
 
 class EffectsBuilder:
-    """Collects the effects of the current step. `stored` is the content of `quorum-state`."""
+    """Collects the disk writes, outgoing messages and notifications that the Raft state machine
+    produces while it processes one event.
+
+    `stored` is the election state that the `quorum-state` file currently holds.
+    """
 
     def __init__(self, stored: ElectionState) -> None:
         self._stored = stored
@@ -257,9 +283,11 @@ class EffectsBuilder:
         self._apply.append(item)
 
     def take(self, election_state: ElectionState, timer_at_ms: int | None) -> Effects:
-        """Return the collected effects and reset the builder for the next step.
+        """Return the disk writes, messages and notifications that have been collected, and reset
+        this builder for the next Raft event.
 
-        The effects include `election_state` if it differs from the stored state.
+        The disk writes include `election_state` if it differs from the content of the
+        `quorum-state` file.
         """
         changed = None if election_state == self._stored else election_state
         persist = None

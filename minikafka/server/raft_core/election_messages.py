@@ -121,7 +121,9 @@ def begin_quorum_epoch_response(
 def end_quorum_epoch_request(
     cluster_id: str | None, leader: LeaderAndEpoch, successors: Sequence[ReplicaKey]
 ) -> end_quorum_epoch.EndQuorumEpochRequest:
-    """Build a resignation request. `successors` lists the preferred next leaders in order."""
+    """Build the EndQuorumEpoch request with which a Raft leader resigns. `successors` lists the
+    preferred next leaders in order.
+    """
     data = end_quorum_epoch.EndQuorumEpochRequestPartitionData(
         partition_index=METADATA_PARTITION,
         leader_id=leader.leader_id,

@@ -32,7 +32,9 @@ class ElectionState(NamedTuple):
     voted_directory_id: UUID = NO_DIRECTORY
 
     def encode(self, kraft_version: int, voters: VoterSet) -> bytes:
-        """Return the content of the file. `voters` are included only for kraft.version 0."""
+        """Encode this election state as the JSON content of the `quorum-state` file. `voters` are
+        included only for kraft.version 0.
+        """
         if kraft_version == 0:
             listed = ",".join(f'{{"voterId":{node_id}}}' for node_id in voters.ids)
             return (
@@ -48,7 +50,9 @@ class ElectionState(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> ElectionState:
-        """Parse either version of the file. Raises `ValueError` if the content is invalid."""
+        """Parse the content of a `quorum-state` file with data_version 0 or 1. Raises `ValueError`
+        if the content is invalid.
+        """
         import json
 
         try:

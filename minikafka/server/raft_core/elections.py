@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 
 class Elections:
-    """Runs this node's elections.
+    """Runs the Raft elections in which this node tries to become the leader.
 
     When the node wins, `become_leader` is called with the new epoch and the voters that voted for
     it.
@@ -76,7 +76,9 @@ class Elections:
             quorum.transition_to_unattached(quorum.epoch)
 
     def timed_out(self) -> None:
-        """Handle the expiry of the current state's deadline. This is never called on a leader."""
+        """Move a Raft node to its next state after its election timeout, fetch timeout or backoff
+        has expired. This method is never called on the leader.
+        """
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, ResignedState):
@@ -94,7 +96,10 @@ class Elections:
                 self._election_lost(state)
 
     def leader_refused_connection(self) -> None:
-        """Schedule an early pre-vote, because the leader's process has exited (ADR 8)."""
+        """Record that the Raft leader has refused a connection, which means that its process has
+        exited. If this node is a follower that may become a candidate, schedule an early pre-vote
+        (ADR 8).
+        """
         quorum = self._quorum
         state = quorum.state
         if isinstance(state, FollowerState) and not state.leader_refused_connection:
@@ -104,10 +109,11 @@ class Elections:
                 state.deadline_ms = min(state.deadline_ms, quorum.now_ms + delay_ms)
 
     def node_has_no_leader(self, node_id: int) -> None:
-        """Record that another node knows of no leader.
+        """Record that another node knows of no Raft leader.
 
-        Once a majority reports this, waiting for a leader is pointless, so an early pre-vote is
-        scheduled (ADR 8).
+        Once a majority of the voters reports this, waiting for a leader is pointless, so this node
+        schedules an early pre-vote (ADR 8). Nothing happens unless this node is unattached and may
+        become a candidate.
         """
         quorum = self._quorum
         state = quorum.state
@@ -217,7 +223,9 @@ class Elections:
             state.deadline_ms = self._quorum.now_ms + self._next_backoff_ms()
 
     def _pre_vote_lost(self, state: ProspectiveState) -> None:
-        """Return to the follower or unattached state after a majority rejected the pre-vote."""
+        """Return to the follower or unattached state after this node's pre-vote was rejected or
+        timed out.
+        """
         if state.leader_id >= 0:
             self._quorum.transition_to_follower(state.leader_id, state.epoch)
         else:
@@ -262,9 +270,11 @@ class Elections:
         quorum.effects.respond(token, response)
 
     def _leader_resigned(self, data: EndQuorumEpochRequestPartitionData) -> None:
-        """Schedule an election according to this node's position among the preferred successors.
+        """Handle the Raft leader's resignation by scheduling an election on this node.
 
-        The first successor starts a pre-vote immediately, and the others wait increasingly longer.
+        The resigning leader lists its preferred successors. The first one starts a pre-vote
+        immediately, and later ones wait increasingly longer. A node that is not listed waits for
+        the normal election timeout.
         """
         quorum = self._quorum
         successors = [found.candidate_id for found in data.preferred_candidates]

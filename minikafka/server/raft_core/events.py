@@ -10,19 +10,24 @@ if TYPE_CHECKING:
 
 
 class Started:
-    """The first event, which the driver sends after loading the log and the `quorum-state` file."""
+    """The first event that the Raft state machine receives, after the metadata log and the
+    `quorum-state` file have been loaded.
+    """
 
     __slots__ = ()
 
 
 class TimerFired:
-    """The time in `Effects.timer_at_ms` has been reached."""
+    """Notifies the Raft state machine that the timer it requested with `Effects.timer_at_ms` has
+    expired.
+    """
 
     __slots__ = ()
 
 
 class AppendRequested:
-    """The active controller wants to append a batch. This node must be the leader.
+    """Asks the Raft state machine to append a batch of the active controller's records to the
+    metadata log. This node must be the leader.
 
     The batch is fully encoded, except for its base offset and leader epoch.
     """
@@ -35,10 +40,10 @@ class AppendRequested:
 
 
 class Flushed:
-    """The log has been flushed to disk up to `end_offset` (exclusive) during `epoch`.
+    """Notifies the Raft state machine that the metadata log has been flushed to disk up to
+    `end_offset` (exclusive) during `epoch`.
 
-    If the log is truncated during an fsync, the driver repeats the fsync before it reports this
-    event.
+    If the log is truncated during an fsync, the fsync is repeated before this event is sent.
     """
 
     __slots__ = ("end_offset", "epoch")
@@ -63,7 +68,9 @@ class RequestReceived:
 
 
 class ResponseReceived:
-    """Node `node_id` has responded to a `Request` that this node sent."""
+    """Notifies the Raft state machine that node `node_id` has responded to a request from this
+    node.
+    """
 
     __slots__ = ("node_id", "request", "response")
 
@@ -74,7 +81,8 @@ class ResponseReceived:
 
 
 class RequestFailed:
-    """A request timed out or lost its connection.
+    """Notifies the Raft state machine that a request to another node timed out or lost its
+    connection.
 
     `refused` is true if the connection was refused, which means that the peer's process has exited.
     """
@@ -88,7 +96,9 @@ class RequestFailed:
 
 
 class SnapshotInstalled:
-    """The fetched snapshot has replaced the log, which now starts at `end_offset`."""
+    """Notifies the Raft state machine that a snapshot fetched from the leader has replaced the
+    local metadata log, which now starts at `end_offset`.
+    """
 
     __slots__ = ("end_offset", "epoch", "kraft_version", "voters")
 
@@ -102,7 +112,9 @@ class SnapshotInstalled:
 
 
 class SnapshotRejected:
-    """The fetched file is not a valid snapshot, and the log is unchanged."""
+    """Notifies the Raft state machine that the snapshot fetched from the leader is invalid. The
+    local metadata log is unchanged.
+    """
 
     __slots__ = ()
 
@@ -133,7 +145,9 @@ class KRaftVersionUpgradeRequested:
 
 
 class ResignRequested:
-    """The node is shutting down and must resign if it is the leader."""
+    """Asks the Raft state machine to resign if this node is the leader, because the node is
+    shutting down.
+    """
 
     __slots__ = ()
 

@@ -29,7 +29,7 @@ def fetch_request(
     max_wait_ms: int,
     max_bytes: int,
 ) -> fetch.FetchRequest:
-    """Build a Fetch request for `offset`.
+    """Build a request that fetches the metadata log from `offset` on.
 
     By sending the request, this node confirms that it has all earlier records on disk.
     """
@@ -56,7 +56,9 @@ def fetch_request(
 
 
 def fetch_request_for_version(request: fetch.FetchRequest, version: int) -> fetch.FetchRequest:
-    """Return `request` with the node id in the field that Fetch `version` uses."""
+    """Adapt a Fetch request to the given protocol version. Before version 15, the sender's node id
+    is in ReplicaId instead of ReplicaState, so a modified copy is returned.
+    """
     state = request.replica_state
     if version >= _REPLICA_STATE_SINCE or state is None:
         return request
@@ -75,9 +77,10 @@ def fetch_response(
     diverging: tuple[int, int] | None = None,
     snapshot: tuple[int, int] | None = None,
 ) -> fetch.FetchResponse:
-    """Build a Fetch response without records.
+    """Build a response without records to a Fetch request for the metadata log.
 
-    `diverging` is an (epoch, end offset) pair, and `snapshot` is an (end offset, epoch) pair.
+    `diverging` is the (epoch, end offset) at which the follower's log diverges from the leader's.
+    `snapshot` is the (end offset, epoch) of a snapshot that the follower must fetch first.
     """
     data = fetch.PartitionData(
         partition_index=METADATA_PARTITION,
@@ -157,8 +160,8 @@ def fetch_snapshot_request(
 def fetch_snapshot_response(
     leader: LeaderAndEpoch, error: ErrorCode = ErrorCode.NONE
 ) -> fetch_snapshot.FetchSnapshotResponse:
-    """Build a FetchSnapshot response without data. The driver later adds the data from the snapshot
-    file.
+    """Build a FetchSnapshot response without data. The data is added from the snapshot file when
+    the response is sent.
     """
     data = fetch_snapshot.FetchSnapshotResponsePartitionSnapshot(
         index=METADATA_PARTITION,

@@ -146,7 +146,9 @@ class Follower:
     # --- responses
 
     def _is_expected(self, request: Message) -> bool:
-        """Return whether `request` is the pending request, and if so, mark it as completed."""
+        """Return whether `request` is the fetch whose response this follower is waiting for. If it
+        is, stop waiting, so that the next fetch can be sent.
+        """
         if request is not self._pending_request:
             return False
         self._pending_request = None
@@ -202,8 +204,9 @@ class Follower:
         state.deadline_ms = quorum.now_ms + fetch_timeout_ms
 
     def _apply_fetched(self, data: PartitionData) -> bool:
-        """Apply the leader's Fetch response to the local log. Return whether this node has caught
-        up.
+        """Apply the leader's Fetch response by appending records, truncating the local log or
+        starting a snapshot download. Return True if none of these was needed, which means that this
+        node has caught up.
         """
         quorum = self._quorum
         if data.snapshot_id is not None and data.snapshot_id.end_offset >= 0:
@@ -276,9 +279,11 @@ class Follower:
     def handle_fetch_snapshot_response(
         self, node_id: int, request: FetchSnapshotRequest, response: FetchSnapshotResponse
     ) -> None:
-        """Write a received snapshot chunk.
+        """Handle a FetchSnapshot response by having its chunk of the snapshot written to disk. The
+        snapshot is installed after the last chunk.
 
-        The driver installs the snapshot after the last chunk.
+        The download is abandoned if the response has an error, is not the next chunk, or does not
+        come from the current leader.
         """
         quorum = self._quorum
         if not self._is_expected(request):
@@ -327,7 +332,9 @@ class Follower:
         self._retry_later()
 
     def handle_snapshot_outcome(self, event: SnapshotInstalled | SnapshotRejected) -> None:
-        """Update the state after the driver has installed or rejected a fetched snapshot."""
+        """Update this follower after a snapshot from the leader has been installed or has been
+        rejected as invalid. Fetching then resumes.
+        """
         quorum = self._quorum
         self._is_installing_snapshot = False
         if isinstance(event, SnapshotRejected):

@@ -61,7 +61,9 @@ class _DelayedFetch:
 
 
 class Leader:
-    """Implements the leader role. While this node is not the leader, it only rejects fetches."""
+    """Implements the Raft leader, which appends records to the metadata log and serves fetches.
+    While this node is not the leader, this class only rejects fetches.
+    """
 
     def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum
@@ -146,7 +148,9 @@ class Leader:
     # --- fetches
 
     def handle_fetch(self, token: object, request: FetchRequest) -> None:
-        """Handle a Fetch request. An error response tells the sender who the current leader is."""
+        """Handle a Fetch request for the metadata log. If this node is not the leader or the
+        sender's epoch is wrong, the error response names the current leader, if one is known.
+        """
         quorum = self._quorum
         if request.cluster_id is not None and quorum.cluster_id not in (None, request.cluster_id):
             error_response = FetchResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
@@ -283,8 +287,8 @@ class Leader:
             self._delayed_fetches.append(fetch)
 
     def _try_complete(self, fetch: _DelayedFetch) -> bool:
-        """Respond to a delayed fetch if it is ready or has expired. Return whether a response was
-        sent.
+        """Respond to a waiting fetch if there are new records, the high watermark has advanced, the
+        wait has expired, or this node is no longer the leader. Return whether a response was sent.
         """
         quorum = self._quorum
         state = quorum.state

@@ -10,7 +10,8 @@ METADATA_PARTITION: Final = 0
 
 
 class LeaderAndEpoch(NamedTuple):
-    """The responding node's epoch and the leader of that epoch, or -1 if no leader is known.
+    """The Raft leader and epoch that a node reports in its responses. `leader_id` is -1 if the node
+    knows of no leader.
 
     `endpoint` is the leader's (host, port), if known.
     """
@@ -20,7 +21,9 @@ class LeaderAndEpoch(NamedTuple):
     endpoint: tuple[str, int] | None = None
 
     def node_endpoints(self) -> list[tuple[int, str, int]]:
-        """Return the leader as a list of (node id, host, port) for a response's NodeEndpoints."""
+        """Return a list with the leader's (node id, host, port), for the NodeEndpoints field of a
+        Raft response. The list is empty if the leader or its address is unknown.
+        """
         if self.leader_id < 0 or self.endpoint is None:
             return []
         return [(self.leader_id, *self.endpoint)]

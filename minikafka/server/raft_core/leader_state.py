@@ -97,7 +97,9 @@ class LeaderState:
         return ElectionState(self.epoch, self.node_id)
 
     def replica_state(self, key: ReplicaKey) -> ReplicaFetchState:
-        """Return a replica's state, creating it if the replica has not fetched in this epoch."""
+        """Return the leader's record of a replica's fetch progress. Create the record if the
+        replica has not fetched in this epoch.
+        """
         return self.replica_states.setdefault(key, ReplicaFetchState())
 
     def remove_inactive_observers(self, now_ms: int, voters: VoterSet) -> None:
@@ -120,8 +122,9 @@ class LeaderState:
         }
 
     def update_high_watermark(self, voters: VoterSet) -> bool:
-        """Advance the high watermark to the offset that a majority has reached. Return whether it
-        changed.
+        """Advance the high watermark to the offset that a majority of the voters has reached, and
+        return whether it changed. It does not advance until that majority has a record of the
+        leader's own epoch.
         """
         committed = majority_offset(self.end_offsets(voters), voters)
         if committed <= self.epoch_start_offset or committed <= self.high_watermark:

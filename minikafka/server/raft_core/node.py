@@ -62,9 +62,11 @@ if TYPE_CHECKING:
 
 
 class RaftNode:
-    """A voter or observer in the metadata quorum. Its states are defined in `states.py`.
+    """The Raft state machine of a voter or observer in the metadata quorum. Its states are defined
+    in `states.py`.
 
-    `random` returns numbers in [0, 1). `listener_name` is the listener that a new voter must have.
+    `random` is a function that returns numbers in [0, 1). `listener_name` names the listener on
+    which a controller must have an endpoint before it can be added as a voter.
     """
 
     def __init__(
@@ -132,7 +134,6 @@ class RaftNode:
 
     @property
     def leader_state(self) -> LeaderState | None:
-        """The leader state, or None if this node is not the leader."""
         state = self._quorum.state
         return state if isinstance(state, LeaderState) else None
 
@@ -152,8 +153,8 @@ class RaftNode:
 
     @property
     def initial_high_watermark(self) -> int:
-        """The first high watermark of a leader that this node has seen since startup, or -1 if it
-        has seen none.
+        """The first high watermark that this node learned from a Raft leader after startup, or -1
+        if it has not learned one yet.
         """
         return self._quorum.initial_high_watermark
 
@@ -167,7 +168,9 @@ class RaftNode:
 
     @property
     def needs_flush(self) -> bool:
-        """Whether the log contains records that no `Flushed` event has confirmed yet."""
+        """Whether the metadata log contains records that are not yet known to be flushed to
+        disk.
+        """
         return self._quorum.flushed_offset < self._quorum.next_offset
 
     def can_upgrade_kraft_version(self, level: int) -> bool:
@@ -181,7 +184,9 @@ class RaftNode:
     # --- steps
 
     def step(self, event: Event, now_ms: int) -> Effects:
-        """Process `event` and any expired timers, and return the effects. `now_ms` is monotonic."""
+        """Process one Raft event and any expired timers. Return the disk writes, messages and
+        notifications that the caller must carry out. `now_ms` is a monotonic time.
+        """
         quorum = self._quorum
         quorum.now_ms = now_ms
         was_leader = self.is_leader

@@ -28,7 +28,9 @@ if TYPE_CHECKING:
 
 
 class OwnVoter:
-    """Updates or adds this node's voter entry. It is active only while following a leader."""
+    """Asks the Raft leader to add or update this node's entry in the voter set. Requests are sent
+    only while this node is a follower.
+    """
 
     def __init__(self, quorum: QuorumState, *, auto_join: bool) -> None:
         self._quorum = quorum

@@ -41,7 +41,9 @@ if TYPE_CHECKING:
 
 
 class ReplicatedLog(Protocol):
-    """A read-only view of the metadata log as it was at the start of the current step."""
+    """A read-only view of the metadata log for the Raft state machine. It does not include writes
+    that result from the event that is being processed.
+    """
 
     @property
     def log_start_offset(self) -> int:
@@ -177,9 +179,11 @@ class QuorumState:
         return Voter(self.node_id, self.directory_id, self.own_endpoints, KRAFT_VERSIONS)
 
     def voters_with_own_update(self) -> VoterSet:
-        """Return the voter set, with this node's entry replaced by an up-to-date entry.
+        """Return the voter set, with this node's entry updated to its current endpoints and
+        supported kraft.version range.
 
-        If this node is not in the voter set, return the set unchanged.
+        Return the set unchanged if this node has no endpoints of its own, or if no entry has both
+        its node id and its directory id.
         """
         if not self.own_endpoints or not self.voters.has_replica_key(self.key):
             return self.voters
@@ -200,7 +204,9 @@ class QuorumState:
     # --- transitions
 
     def transition_to(self, state: EpochState) -> None:
-        """Switch to `state`, and notify the driver if this node stops being the leader."""
+        """Switch this node to a new Raft state. If the node was the leader, also emit a `Deposed`
+        notification.
+        """
         before = self.state
         assert type(state) in TRANSITIONS[type(before)], (
             f"no transition from {type(before).__name__} to {type(state).__name__}"
@@ -211,7 +217,7 @@ class QuorumState:
             self.effects.apply(Deposed(before.epoch))
 
     def transition_to_unattached(self, epoch: int, *, timeout_ms: int | None = None) -> None:
-        """Enter `epoch` without a known leader.
+        """Move this node to the unattached Raft state, in which it knows of no leader in `epoch`.
 
         A voter starts an election after `timeout_ms`, which defaults to a random election timeout.
         """
@@ -243,8 +249,9 @@ class QuorumState:
     ) -> None:
         """Adopt the leader and epoch that another node reported, if they are new information.
 
-        They are new if the epoch is higher, or if this node did not know the current epoch's
-        leader. `leader_id` is NO_NODE if the other node knows of no leader.
+        They are new if the epoch is higher, or if this node did not know the current epoch's leader
+        and that leader has not resigned. `leader_id` is NO_NODE if the other node knows of no
+        leader.
         """
         if leader_id >= 0 and endpoint is not None:
             self.endpoints[leader_id] = endpoint

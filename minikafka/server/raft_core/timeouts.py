@@ -50,7 +50,9 @@ class Timeouts(NamedTuple):
 
     @property
     def check_quorum_timeout_ms(self) -> int:
-        """The time after which a leader resigns if no majority has fetched from it."""
+        """The time after which a Raft leader resigns unless a majority of the voters has fetched
+        from it.
+        """
         return self.fetch_timeout_ms * 3 // 2
 
     @property
@@ -78,7 +80,9 @@ class Timeouts(NamedTuple):
         return max(1, int(limit_ms * (0.5 + random() / 2)))
 
     def pre_vote_delay_without_leader_ms(self, random: Random) -> int:
-        """Return the delay before a pre-vote once a majority reports that there is no leader."""
+        """Return a short random time for which a node waits before it starts a pre-vote, after a
+        majority of the voters has reported that there is no leader.
+        """
         return 1 + int(random() * _PRE_VOTE_DELAY_WITHOUT_LEADER_MS)
 
     def pre_vote_delay_after_refusal_ms(self, random: Random) -> int:

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 
 class VoteHandler:
-    """Grants at most one vote per epoch. Pre-votes are not binding, so they are not limited."""
+    """Responds to other nodes' Raft Vote requests. It grants at most one vote per epoch. Pre-votes
+    are not binding, so they are not limited.
+    """
 
     def __init__(self, quorum: QuorumState) -> None:
         self._quorum = quorum

@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 
 
 class ClusterSeries:
-    """Writes the cluster metrics, and counts ISR changes and unclean elections in the metadata."""
+    """Exports the metrics that are derived from the cluster metadata. It also watches the metadata
+    to count ISR changes and unclean leader elections.
+    """
 
     def __init__(self, quorum: RaftManager, settings: BrokerSettings) -> None:
         self._quorum = quorum

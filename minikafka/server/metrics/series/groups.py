@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 
 
 class GroupSeries:
-    """Writes the metrics of the groups in all loaded coordinator shards."""
+    """Exports the member count, committed offsets and lag of the groups that this broker
+    coordinates.
+    """
 
     def __init__(self, coordinators: CoordinatorRuntime[GroupCoordinatorShard]) -> None:
         self._coordinators = coordinators

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 def write_process(
     out: Exposition, settings: BrokerSettings, phase: Phase, started_s: float
 ) -> None:
-    """Write the process metrics. This function can be called from any thread. `started_s` is the
-    start time of the process as a Unix timestamp.
+    """Write the metrics of this process, such as its CPU time and memory use. This function can be
+    called from any thread. `started_s` is the start time of the process as a Unix timestamp.
     """
     out.gauge("minikafka_node_info", "Node id and minikafka version.").add(
         1, f'node_id="{settings.node_id}",version="{__version__}"'

@@ -43,8 +43,8 @@ class _Sample(NamedTuple):
 
 
 class RequestTimes:
-    """Measures the latency of a sample of the requests. Recent samples are grouped by request type,
-    using Kafka's names for the types.
+    """Measures the latency of a sample of the broker's Produce and Fetch requests. Recent
+    measurements are grouped by request type, using Kafka's names for the types.
     """
 
     def __init__(self, dispatcher: BrokerDispatcher) -> None:
@@ -100,7 +100,9 @@ def _kinds(key: ApiKey, request: Any) -> tuple[str, ...]:
 
 
 class _TimedExchange:
-    """Wraps an `Exchange` and records a latency sample when the response is sent."""
+    """Wraps the object through which a handler responds to a request (an `Exchange`), and records
+    the request's latency when the response is sent.
+    """
 
     def __init__(self, exchange: Exchange, samples: Sequence[deque[_Sample]]) -> None:
         self._exchange = exchange

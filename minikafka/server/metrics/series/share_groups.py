@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 
 def find_shared(services: BrokerServices, shared: dict[str, set[int]]) -> Iterator[None]:
-    """Add every partition that has share group state to `shared`, which is keyed by topic."""
+    """Collect the share partitions whose state this broker stores into `shared`, a mapping from
+    topic name to partition indexes.
+    """
     for key, topic, _ in _states(services):
         shared.setdefault(topic, set()).add(key.partition)
         yield

@@ -43,7 +43,9 @@ _COUNTERS: Final = (
 
 
 class BrokerTraffic:
-    """Keeps one set of traffic counters per topic, shared by the topic's local replicas."""
+    """Keeps the produce and fetch counters of each topic. All of a topic's replicas on this broker
+    share the same counters.
+    """
 
     def __init__(self, replicas: ReplicaManager) -> None:
         self._topics: dict[tuple[str, UUID], TopicTraffic] = {}
@@ -67,7 +69,9 @@ class BrokerTraffic:
                     self._of_deleted[field] += getattr(traffic, field)
 
     def write(self, out: Exposition) -> Iterator[None]:
-        """Write each counter per topic and, as Kafka does, as a total without the `topic` label."""
+        """Write the broker's produce and fetch counters for each topic. As in Kafka, also write
+        each counter's total without the `topic` label.
+        """
         families = {
             field: out.counter(f"kafka_server_brokertopicmetrics_{name}_total", help_text)
             for field, name, help_text in _COUNTERS
